@@ -17,12 +17,17 @@ use crate::{
 };
 use oxetcd_api::Revision;
 use oxetcd_limits::{CodePath, Limit};
-use oxetcd_storage::{Buffer, Table};
+use oxetcd_storage::{
+    Buffer, Durability, Table,
+    internal::checksum::{RecordSum, Tally},
+};
 use std::ops::ControlFlow;
 
 /// The most records, and about the most bytes, that are hashed per engine scan.
 const HASH_RECORDS: usize = 8192;
 const HASH_BYTES: usize = 1 << 20;
+/// A hash also verifies the checksum of the records, if at most this many revisions are left to read for that.
+const NEWER_REVISIONS: i64 = 100_000;
 /// The keys of the `meta` table that etcd hashes. Members may differ in the others, or a restart changes
 /// them.
 const META_HASHED: [&[u8]; 3] = [b"confState", b"finishedCompactRev", b"scheduledCompactRev"];
@@ -235,12 +240,18 @@ impl Store {
             Hasher::new(compacted, revision, counts_any, shared.bump_revision()).with_alternatives(shared);
         let mut scan = Scan::new(Revision::new(0, 0), revision);
         let mut bytes = 0;
+        let tally = shared.buffer.checksum().map(|checksum| checksum.current());
+        let tally = tally.filter(|tally| revision > 0 && tally.revision - revision <= NEWER_REVISIONS);
+        let mut sum = RecordSum::default();
         while scan.next(&shared.buffer, Limit::HashRecords.cap(HASH_RECORDS), &mut |scanned| {
             let kept = || {
                 let entry = shared.index.find(record::fields(scanned.record)?.key, &counted);
                 Ok(entry.is_some_and(|entry| entry.revision() == scanned.revision))
             };
             hasher.add(&scanned, &kept, &|| shared.keeps(&scanned, compacted))?;
+            if tally.is_some_and(|tally| scanned.revision.main <= tally.revision) {
+                sum.add(scanned.rev_key, scanned.record);
+            }
             bytes += scanned.record.len();
             Ok(if bytes < HASH_BYTES { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
         })? {
@@ -248,6 +259,7 @@ impl Store {
             bytes = 0;
             pause();
         }
+        tally.map_or(Ok(()), |tally| verify_checksum(&shared.buffer, tally, sum, revision))?;
         Ok((hasher.finish(), current))
     }
 
@@ -258,6 +270,25 @@ impl Store {
     pub fn hash(&self) -> Result<u32> {
         hash_tables(&self.shared.buffer)
     }
+}
+
+/// Verifies the checksum `expected`, which was current before the records up to `revision` were added up in
+/// `found`. That proves nothing if a compaction has deleted records meanwhile.
+fn verify_checksum(buffer: &Buffer, expected: Tally, mut found: RecordSum, revision: i64) -> Result<()> {
+    let Some(checksum) = buffer.checksum() else { return Ok(()) };
+    let [from, to] = [revision, expected.revision].map(|last| Revision::new(last + 1, 0).to_bytes());
+    buffer.scan(Table::Key, &from, Some(&to), &mut |rev_key, record| {
+        found.add(rev_key, record);
+        ControlFlow::Continue(())
+    })?;
+    if expected.is_partial || expected.sum != found {
+        // A deletion hides its record at once, but is counted only by its commit.
+        buffer.commit(Durability::Buffered)?;
+        if checksum.current().deletions != expected.deletions {
+            return Ok(());
+        }
+    }
+    Ok(checksum.verify(expected, found)?)
 }
 
 fn hash_tables(buffer: &Buffer) -> Result<u32> {

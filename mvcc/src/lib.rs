@@ -53,6 +53,7 @@ pub use work::Budget;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::{
+        compaction::marks::finished_compaction,
         events::previous::PreviousReader,
         open::unordered::IndexBuilder,
         range::{options::needs_sort, sort::size::SortSize, unpinned::UnpinnedRange},

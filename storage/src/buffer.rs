@@ -36,7 +36,9 @@ pub use step::Step;
 
 use crate::{
     Batch, Checkpoint, Durability, Engine, Error, Op, Result, Size, Table, Visit, VisitFound,
-    pieces::commit_in_pieces, sorted_map::SortedMap,
+    checksum::{self, Checksum, Keeper, Tally, revision_of},
+    pieces::commit_in_pieces,
+    sorted_map::SortedMap,
 };
 use bytes::Bytes;
 use parking_lot::{Mutex, ReentrantMutex, RwLock};
@@ -59,6 +61,9 @@ type Map = SortedMap<Option<Bytes>>;
 struct Layer {
     tables: [Map; Table::ALL.len()],
     pending: Pending,
+    /// What the sealed layer does to the checksum. It is computed only once, because a commit that fails may
+    /// have deleted some of the records.
+    checksum_change: OnceLock<checksum::Change>,
 }
 
 impl Layer {
@@ -83,6 +88,32 @@ impl Layer {
             entries.map(move |(key, value)| Op { table, key: key.clone(), value: value.clone() })
         };
         Table::ALL.into_iter().flat_map(ops).collect()
+    }
+
+    /// What the layer does to the checksum of `engine`, from which it reads the records that it deletes.
+    fn checksum_change(&self, engine: &dyn Engine) -> Result<checksum::Change> {
+        if let Some(change) = self.checksum_change.get() {
+            return Ok(*change);
+        }
+        let mut change = checksum::Change::default();
+        let mut deleted = Vec::new();
+        for (key, record) in self.tables[Table::Key.index()].iter() {
+            match record {
+                Some(record) => {
+                    change.added.add(key, record);
+                    change.revision = revision_of(key);
+                }
+                None => deleted.push(&key[..]),
+            }
+        }
+        change.deletions = deleted.len() as u64;
+        if !deleted.is_empty() {
+            engine.get_many(Table::Key, &deleted, &mut |at, record| {
+                change.removed.add(deleted[at], record.unwrap_or_default());
+                ControlFlow::Continue(())
+            })?;
+        }
+        Ok(*self.checksum_change.get_or_init(|| change))
     }
 }
 
@@ -132,6 +163,8 @@ pub struct Pending {
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 pub struct Buffer {
+    /// See [`Buffer::keep_checksum`].
+    checksum: OnceLock<Arc<Checksum>>,
     engine: Arc<dyn Engine>,
     layers: RwLock<Layers>,
     /// Each step holds this lock, and sealing takes it, so that no step is split between two layers. No
@@ -156,6 +189,7 @@ impl Buffer {
     /// An empty buffer over `engine`.
     pub fn new(engine: Arc<dyn Engine>) -> Self {
         Buffer {
+            checksum: OnceLock::new(),
             engine,
             layers: RwLock::default(),
             step: ReentrantMutex::new(()),
@@ -172,6 +206,19 @@ impl Buffer {
     #[doc(hidden)]
     pub fn observe_commits(&self, observer: impl Fn(Duration) + Send + Sync + 'static) {
         self.observer.get_or_init(|| Box::new(observer));
+    }
+
+    /// Updates the checksum of the key table with each commit from now on. `tally` describes the engine as it
+    /// is, and no record may be pending. A buffer keeps its first checksum.
+    #[doc(hidden)]
+    pub fn keep_checksum(&self, tally: Tally, keeper: Box<dyn Keeper>) {
+        self.checksum.get_or_init(|| Arc::new(Checksum::new(tally, keeper)));
+    }
+
+    /// The checksum of the key table, if one is kept.
+    #[doc(hidden)]
+    pub fn checksum(&self) -> Option<&Checksum> {
+        self.checksum.get().map(Arc::as_ref)
     }
 
     /// The underlying engine, which lacks the pending changes.
@@ -354,6 +401,9 @@ impl Buffer {
             self.engine.sync()?;
             self.needs_sync.store(false, Ordering::Relaxed);
         }
+        if let Some(checksum) = self.checksum() {
+            checksum.save();
+        }
         Ok(has_committed)
     }
 
@@ -362,12 +412,16 @@ impl Buffer {
     fn commit_sealed(&self, durability: Durability) -> Result<bool> {
         let Some(sealed) = self.layers.read().sealed.clone() else { return Ok(false) };
         let timer = self.observer.get().map(|observer| (observer, Instant::now()));
+        let change = self.checksum().map(|_| sealed.checksum_change(&*self.engine)).transpose()?;
         #[cfg(feature = "failpoints")]
         oxetcd_failpoints::hit("beforeCommit");
         if self.commits_in_pieces.load(Ordering::Relaxed) {
             commit_in_pieces(&sealed.to_batch(), &|piece| self.engine.commit(piece, durability))?;
         } else {
             self.engine.commit(&sealed.to_batch(), durability)?;
+        }
+        if let (Some(checksum), Some(change)) = (self.checksum(), change) {
+            checksum.apply(change);
         }
         // A synced commit makes all earlier commits durable too.
         self.needs_sync.store(durability == Durability::Buffered, Ordering::Relaxed);
@@ -411,7 +465,11 @@ impl Buffer {
         // another thread's commit.
         let _committing = self.commit.lock();
         self.commit_locked(Durability::Buffered)?;
-        self.engine.checkpoint()
+        let checkpoint = self.engine.checkpoint()?;
+        Ok(match self.checksum.get() {
+            Some(checksum) => checksum.guard(checkpoint),
+            None => checkpoint,
+        })
     }
 
     /// Commits and syncs, then calls [`Engine::defragment`]. Steps and reads continue; whether commits do

@@ -1,6 +1,6 @@
 //! The `Engine` trait: everything that a member needs from storage.
 
-use crate::{Batch, Remote, Result, Table};
+use crate::{Batch, Remote, Result, Table, checksum::RecordSum};
 use bytes::Bytes;
 use std::{
     io::{self, Write},
@@ -189,11 +189,15 @@ pub trait FileCopy {
     /// Exact length of the file.
     fn bytes(&self) -> u64;
 
-    /// Writes the file.
+    /// Writes the file. Before the file is complete, `check` gets the sum of the key table's records.
     ///
     /// # Errors
-    /// The outer error is the engine's, and the inner one that of `out`.
-    fn write(&self, out: &mut dyn Write) -> Result<io::Result<()>>;
+    /// The outer error is that of the engine or of `check`, and the inner one that of `out`.
+    fn write(
+        &self,
+        out: &mut dyn Write,
+        check: &mut dyn FnMut(RecordSum) -> Result<()>,
+    ) -> Result<io::Result<()>>;
 }
 
 /// An engine that lets a member start from a cache of the key index, without reading all records.

@@ -2,6 +2,7 @@
 
 mod batch;
 mod buffer;
+mod checksum;
 #[cfg(feature = "contract")]
 pub mod contract;
 #[cfg(unix)]
@@ -74,6 +75,11 @@ pub mod internal {
         spool::{Spool, read_record, write_record},
         synced_mark::SyncedMark,
     };
+
+    /// The running checksum of the key table.
+    pub mod checksum {
+        pub use crate::checksum::{Checksum, Keeper, RecordSum, Tally, revision_of};
+    }
 
     /// The checks on an engine's directory.
     #[cfg(unix)]

@@ -139,7 +139,6 @@ all_have alone yes
 
 revision() { etcdctl get state -w fields | awk '/"Revision"/ {print $3}'; }
 before=$(revision)
-bump=$(follow docs/recovery.md "Restore a backup" 2)
 for n in 1 2 3; do
     cp backup.db m$n
     on $n docs/recovery.md "Restore three members" 1

@@ -61,16 +61,19 @@ pub(crate) enum ReadError {
 /// Refuses data that their member has found corrupt. They must not seed a new cluster, and a rewritten
 /// database could no longer be checked against its index cache.
 pub(crate) fn refuse_corrupt(snap_dir: &Path) -> Result<(), ReadError> {
-    refuse_cache_mismatch(snap_dir)?;
+    refuse_damaged(snap_dir)?;
     let finding = Finding::DiffersFromMajority.path(snap_dir);
     if finding.exists() { Err(ReadError::Diverged { finding }) } else { Ok(()) }
 }
 
-/// Refuses records that differ from their index cache. Unlike a divergence from the majority, that
+/// Refuses records that differ from their index cache or their checksum. Unlike a divergence from the majority, that
 /// proves damage.
-pub(crate) fn refuse_cache_mismatch(snap_dir: &Path) -> Result<(), ReadError> {
-    let finding = Finding::CacheMismatch.path(snap_dir);
-    if finding.exists() { Err(ReadError::Corrupt { finding }) } else { Ok(()) }
+pub(crate) fn refuse_damaged(snap_dir: &Path) -> Result<(), ReadError> {
+    let findings = [Finding::CacheMismatch, Finding::ChecksumMismatch].map(|finding| finding.path(snap_dir));
+    findings
+        .into_iter()
+        .find(|finding| finding.exists())
+        .map_or(Ok(()), |finding| Err(ReadError::Corrupt { finding }))
 }
 
 /// The metadata of `path`, with Go's error message.

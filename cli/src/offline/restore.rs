@@ -8,10 +8,11 @@ use crate::{
     progress,
 };
 use oxetcd_config::{ClusterError, Url, bootstrap_members, parse_urls};
-use oxetcd_datadir::{EngineDir, Member, Offline, Restore, member_id, members::stored_members};
+use oxetcd_datadir::{EngineDir, Member, Offline, Restore, bump, member_id, members::stored_members};
 use std::{
     fs,
     path::{self, Path, PathBuf},
+    time::SystemTime,
 };
 
 static DATA_DIR: Flag = Flag::text("data-dir", "", "data directory to create (default: <name>.etcd)");
@@ -39,8 +40,13 @@ static MAP_SIZE: Flag = Flag::new(
     "10737418240",
     "accepted and ignored: the database is not memory-mapped",
 );
-static BUMP_REVISION: Flag =
-    Flag::new("bump-revision", Kind::Uint, "0", "amount to add to the snapshot's latest revision");
+static BUMP_REVISION: Flag = Flag::new(
+    "bump-revision",
+    Kind::Uint,
+    "0",
+    "amount to add to the snapshot's latest revision; 0 keeps the history. Without this flag, the revision is \
+     bumped by at least 10^9 and marked compacted",
+);
 static MARK_COMPACTED: Flag = Flag::switch(
     "mark-compacted",
     "mark the bumped revision as compacted (required with --bump-revision > 0, invalid without)",
@@ -85,8 +91,7 @@ pub(crate) async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     if matches.args.len() != 1 {
         return Err(bad_args("snapshot restore requires exactly one argument"));
     }
-    let bump_revision = matches.uint(&BUMP_REVISION);
-    if matches.bool(&MARK_COMPACTED) != (bump_revision > 0) {
+    if matches.bool(&MARK_COMPACTED) != (matches.uint(&BUMP_REVISION) > 0) {
         return Err(bad_args("--mark-compacted required if --revision-bump > 0"));
     }
     check_member_database(Path::new(&matches.arg(0)))?;
@@ -103,9 +108,9 @@ pub(crate) async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
         wal_dir: wal_dir.unwrap_or_else(|| data_dir.join("member/wal")),
         data_dir,
         me,
+        bump_revision: bump_amount(matches, members.len() == 1),
         members,
         skip_hash_check: matches.bool(&SKIP_HASH_CHECK),
-        bump_revision,
         backend: Some(matches.text(&BACKEND)).filter(|name| !name.is_empty()),
     };
     log_step("restoring snapshot", &restore);
@@ -116,10 +121,7 @@ pub(crate) async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     let done = restore.execute(&mut |more| bar.inc(more));
     bar.finish_and_clear();
     done.map_err(failed)?;
-    if bump_revision > 0 {
-        tracing::info!("bump-amount" = bump_revision, "bumping latest revision");
-        tracing::info!("marking revision compacted");
-    }
+    log_bump(matches, restore.bump_revision);
     for member in &restore.members {
         let id = format!("{:x}", member.id);
         let urls = &member.peer_urls;
@@ -130,6 +132,32 @@ pub(crate) async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
         warn_if_cluster_shrinks(&restore.snapshot);
     }
     Ok(())
+}
+
+fn is_bump_chosen(matches: &Matches) -> bool {
+    matches.is_set(&BUMP_REVISION) || matches.is_set(&MARK_COMPACTED)
+}
+
+/// The number of revisions to skip. `runs_once` is false if other members are restored from the same file.
+fn bump_amount(matches: &Matches, runs_once: bool) -> u64 {
+    if is_bump_chosen(matches) {
+        return matches.uint(&BUMP_REVISION);
+    }
+    // The restore reports a file that cannot be read, after it has verified the checksum.
+    bump::safe_amount(matches.arg(0).as_ref(), runs_once.then(SystemTime::now)).unwrap_or(bump::MARGIN as u64)
+}
+
+fn log_bump(matches: &Matches, amount: u64) {
+    if amount > 0 {
+        tracing::info!("bump-amount" = amount, "bumping latest revision");
+        tracing::info!("marking revision compacted");
+    }
+    if !is_bump_chosen(matches) {
+        tracing::info!(
+            "clients will see no revision twice, and older revisions are gone. To keep the history instead, restore \
+             with --bump-revision 0"
+        );
+    }
 }
 
 /// Warns if the snapshot is of several members, since the default flags restore a cluster of one.
@@ -175,14 +203,21 @@ async fn to_datastore(matches: &Matches) -> Result<(), Failure> {
     #[cfg(not(feature = "postgres"))]
     return Err(Failure::new(exit::BAD_FEATURE, "this binary was built without the feature postgres"));
     #[cfg(feature = "postgres")]
-    super::restore_datastore::run(
-        matches.arg(0).as_ref(),
-        &url,
-        matches.path(&PASSWORD_FILE).as_deref(),
-        matches.bool(&SKIP_HASH_CHECK),
-        matches.uint(&BUMP_REVISION),
-    )
-    .await
+    {
+        let amount = bump_amount(matches, true);
+        let (snapshot, password_file) = (matches.arg(0), matches.path(&PASSWORD_FILE));
+        let skip_hash_check = matches.bool(&SKIP_HASH_CHECK);
+        super::restore_datastore::run(
+            snapshot.as_ref(),
+            &url,
+            password_file.as_deref(),
+            skip_hash_check,
+            amount,
+        )
+        .await?;
+        log_bump(matches, amount);
+        Ok(())
+    }
 }
 
 fn log_step(what: &str, restore: &Restore) {

@@ -5,7 +5,7 @@ use super::{failed, usage, wait, with_wal_advice};
 use crate::{
     args::{Command, Failure, Flag, Invocation, Kind},
     go::quote::quote,
-    offline::{ReadError, refuse_cache_mismatch},
+    offline::{ReadError, refuse_damaged},
     print::Output,
 };
 use jiff::Timestamp;
@@ -147,7 +147,7 @@ fn show_histories(out: &Output, members: Vec<MemberState>) -> Result<(), Failure
 }
 
 fn inspect(dir: &Path, wal_dir: Option<&Path>, wait: Duration) -> Result<MemberState, ReadError> {
-    refuse_cache_mismatch(&dir.join("member/snap"))?;
+    refuse_damaged(&dir.join("member/snap"))?;
     let survivor = Survivor::from_wal(dir, wal_dir)?;
     // A member that never applied an entry has no database.
     if !dir.join("member/snap").is_dir() {

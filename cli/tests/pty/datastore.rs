@@ -109,8 +109,7 @@ fn documented_kine_migration_keeps_keys_and_forces_relist() {
     ctl(&temporary, &["import", &export]);
     ctl(&temporary, &["snapshot", "save", &snapshot]);
     let url = postgres.url();
-    let bump = postgres.sql("SELECT max(id) + 1000000 FROM kine");
-    assert!(restore(&snapshot, &url, &["--bump-revision", &bump, "--mark-compacted"]).0);
+    assert!(restore(&snapshot, &url, &[]).0);
 
     let member = Server::start_with("http", &["--datastore-endpoint", &url]);
     let keys = ctl(&member, &["get", "", "--prefix", "--keys-only"]);

@@ -66,6 +66,11 @@ pub enum Error {
          restore the end of the former, however old, pass --history {ended}"
     )]
     BetweenHistories { ended: String, later: String },
+    #[error(
+        "the newest history, {newest}, began empty or below revision {revision} of history {older}, so it may lack \
+         your data: see `etcdutl archive list`, and choose one with --history"
+    )]
+    Restarted { newest: String, older: String, revision: i64 },
     /// The target is outside the archive, or in a gap. `before` and `after` are the nearest revisions in it.
     #[error("the archive does not hold that state{}", nearest(*before, *after))]
     NotArchived { before: Option<i64>, after: Option<i64> },

@@ -54,8 +54,8 @@ pub(super) fn apply_container(settings: &mut Settings) -> Result<(), ConfigError
 /// warning.
 ///
 /// The unit and the images run in `/var/lib/etcd`. The images keep their data right there, Debian's etcd in
-/// `default`, and a member without settings in `NAME.etcd`. `default.etcd` may be another member's, so it is
-/// left to [`Config::check_unnamed_dir`].
+/// `default`, and a member without settings in `NAME.etcd`. Any other `*.etcd` may be another member's, so
+/// it is left to [`Config::check_unnamed_dir`].
 pub(super) fn check_data_dir(
     config: &mut Config,
     is_chosen: bool,
@@ -70,7 +70,7 @@ pub(super) fn check_data_dir(
     let has_other_data = |dir: &PathBuf| *dir != member.data_dir && holds_wal(&dir.join("member/wal"));
     let named = places.into_iter().find(has_other_data);
     let unnamed = Some(base.join(UNNAMED_DIR)).filter(has_other_data);
-    if unnamed.is_some() && !is_chosen {
+    if !is_chosen {
         config.empty_default_dir = Some(config.member.data_dir.clone());
     }
     let Some(found) = named.or(unnamed.filter(|_| is_chosen)) else { return Ok(()) };
@@ -84,19 +84,22 @@ pub(super) fn check_data_dir(
 }
 
 impl Config {
-    /// Refuses to start empty in a default directory if `default.etcd` holds this member's data. This crate
-    /// reads no stores, so `lists_member` says whether the store in a directory lists the member's name.
+    /// Refuses to start empty in a default directory if another `*.etcd` beside it holds this member's data, as
+    /// after a change of its name. This crate reads no stores, so `lists_member` says whether the store in a
+    /// directory lists the member.
     ///
     /// # Errors
     /// [`ConfigError::EmptyBesideData`].
-    pub fn check_unnamed_dir(&self, lists_member: impl FnOnce(&Path) -> bool) -> Result<(), ConfigError> {
+    pub fn check_unnamed_dir(&self, mut lists_member: impl FnMut(&Path) -> bool) -> Result<(), ConfigError> {
         // A program may have chosen a directory after parsing.
-        if self.empty_default_dir.as_ref() == Some(&self.member.data_dir)
-            && let Ok(found) = Path::new(UNNAMED_DIR).canonicalize()
-            && lists_member(&found)
-        {
-            return Err(ConfigError::EmptyBesideData { default: self.member.data_dir.clone(), found });
+        if self.empty_default_dir.as_ref() != Some(&self.member.data_dir) {
+            return Ok(());
         }
-        Ok(())
+        let entries = Path::new(".").read_dir().into_iter().flatten().flatten().map(|entry| entry.path());
+        let mut others = entries
+            .filter(|dir| dir.extension() == Some("etcd".as_ref()) && holds_wal(&dir.join("member/wal")));
+        let Some(found) = others.find(|dir| lists_member(dir)) else { return Ok(()) };
+        let found = found.canonicalize().unwrap_or(found);
+        Err(ConfigError::EmptyBesideData { default: self.member.data_dir.clone(), found })
     }
 }

@@ -5,7 +5,6 @@ use oxetcd_gotext::number::{NumberError, parse_bool};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
-    time::Duration,
 };
 
 /// Why the value of `--feature-gates` is invalid. The messages are etcd's.
@@ -200,15 +199,6 @@ impl FeatureGates {
     /// Whether a gate was set by its own name.
     pub(super) fn is_named(&self, name: &str) -> bool {
         self.named.contains(name)
-    }
-
-    /// A corruption check interval below one minute selects etcd's behaviour: a corrupt member starts and
-    /// then gets the alarm. `InitialCorruptCheck` is then off unless set explicitly.
-    pub(super) fn with_check_times(mut self, times: [Duration; 2]) -> Self {
-        if times.iter().any(|time| !time.is_zero() && *time < Duration::from_secs(60)) {
-            self.gates.entry("InitialCorruptCheck").or_insert(false);
-        }
-        self
     }
 
     /// Every gate with its state.

@@ -281,10 +281,6 @@ impl Config {
             features: settings
                 .gates("feature-gates")
                 .clone()
-                .with_check_times(
-                    ["corrupt-check-time", "compact-hash-check-time"]
-                        .map(|flag| settings.duration(flag).wait()),
-                )
                 .with_compact_check_time(settings.is_given("compact-hash-check-time")),
             archive: ArchiveConfig::of(settings)?,
             auto_defrag: AutoDefragConfig::of(settings)?,

@@ -27,6 +27,8 @@ pub struct ListenConfig {
     pub console: bool,
     /// Whether the v2 API is served.
     pub v2: bool,
+    /// Whether `--enable-v2` was given. A cluster that was migrated from etcd needs that for its first v2 write.
+    pub is_v2_requested: bool,
     /// Allowed CORS origins; `*` allows all.
     pub cors: BTreeSet<String>,
     /// Allowed `Host` headers of unencrypted HTTP requests; `*` or an empty set allows all.
@@ -76,6 +78,7 @@ impl ListenConfig {
             grpc_gateway: settings.bool("enable-grpc-gateway"),
             console: settings.bool("enable-console"),
             v2: serves_v2(settings),
+            is_v2_requested: serves_v2(settings) && settings.is_given("enable-v2"),
             cors: set("cors"),
             host_whitelist: set("host-whitelist"),
         }

@@ -82,11 +82,11 @@ fn positive_or(number: i64, default: usize) -> usize {
 }
 
 impl AutoCompaction {
-    /// An integer means hours or revisions, depending on the mode; anything else is a duration. As in etcd, a
-    /// duration in revision mode counts as its number of nanoseconds.
+    /// An integer means hours or revisions, depending on the mode; anything else is a duration. That holds in
+    /// revision mode too, where etcd would keep one revision for each nanosecond, and so never compact.
     fn parse(mode: &str, retention: &str) -> Result<Self, ConfigError> {
         let number = retention.parse::<i64>().ok().filter(|number| *number >= 0);
-        let revisions = mode == "revision";
+        let revisions = mode == "revision" && number.is_some();
         let keep = match number {
             _ if retention.is_empty() => 0,
             Some(number) if revisions => number,
@@ -119,7 +119,7 @@ mod tests {
             ("periodic", "90m", Ok(AutoCompaction::Periodic(Duration::from_secs(5400)))),
             ("periodic", "-1h", Ok(AutoCompaction::Off)),
             ("revision", "1000", Ok(AutoCompaction::Revision(1000))),
-            ("revision", "1us", Ok(AutoCompaction::Revision(1000))),
+            ("revision", "1h", Ok(hours(1))),
             (
                 "periodic",
                 "foo",

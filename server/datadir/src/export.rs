@@ -166,7 +166,7 @@ impl SnapshotFile<'_> {
     pub fn write<W: Write>(&self, mut out: W) -> Result<W, ExportFailure> {
         match &self.0 {
             Source::Pages(copy) => {
-                let written = copy.write(&mut out).map_err(ExportError::Scan)?;
+                let written = copy.write(&mut out, &mut |_| Ok(())).map_err(ExportError::Scan)?;
                 written.map(|()| out).map_err(|error| ExportError::Bolt(error.into()))
             }
             Source::Records(export, layout) => export.write(*layout, out),

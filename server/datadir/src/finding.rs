@@ -1,8 +1,8 @@
 //! Proven corruption, stored so that a restart does not forget it.
 //!
-//! A finding is an empty file in `member/snap`. It is outside the database, because the database cannot be
-//! trusted, but it moves with the database. An empty file can be created on a full disk, and cannot be torn
-//! by a crash.
+//! A finding is a file in `member/snap`. It is outside the database, because the database cannot be
+//! trusted, but it moves with the database. Only its existence counts, so it can be stored on a full disk, and
+//! cannot be torn by a crash.
 
 use crate::marker::{clear_file, store_file};
 use std::{
@@ -18,17 +18,17 @@ pub enum Finding {
     DiffersFromMajority,
     /// The records are not those that the index cache lists.
     CacheMismatch,
+    /// The records differ from their checksum, which [this file keeps](crate::checksum_file).
+    ChecksumMismatch,
 }
 
 impl Finding {
-    /// All kinds of findings.
-    pub const ALL: [Finding; 2] = [Finding::DiffersFromMajority, Finding::CacheMismatch];
-
     /// The name of its file.
     pub fn file_name(self) -> &'static str {
         match self {
             Finding::DiffersFromMajority => "corrupt.outvoted",
             Finding::CacheMismatch => "corrupt.cache-mismatch",
+            Finding::ChecksumMismatch => "corrupt.checksum",
         }
     }
 

@@ -20,7 +20,9 @@
 
 mod altered;
 mod backup;
+pub mod bump;
 mod checksum;
+pub mod checksum_file;
 mod conf_state;
 mod convert;
 mod dirs;

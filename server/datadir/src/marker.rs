@@ -33,6 +33,12 @@ pub enum Marker {
     BootstrappedEmpty,
     /// The last start had `--force-new-cluster`.
     Forced,
+    /// A forced start may have lost acknowledged writes, and has not yet bumped the revision.
+    BumpPending,
+    /// This member has served from an external database.
+    OnDatastore,
+    /// This member's data come from etcd, which could not start on them again after a v2 write.
+    FromEtcd,
 }
 
 impl Marker {
@@ -48,6 +54,9 @@ impl Marker {
             Marker::ConflictingLog => snap_dir.join("refused.conflicting-log"),
             Marker::BootstrappedEmpty => snap_dir.with_file_name("founded-empty"),
             Marker::Forced => snap_dir.with_file_name("forced-new-cluster"),
+            Marker::BumpPending => snap_dir.with_file_name("bump-pending"),
+            Marker::OnDatastore => snap_dir.with_file_name("on-datastore"),
+            Marker::FromEtcd => snap_dir.with_file_name("from-etcd"),
         }
     }
 

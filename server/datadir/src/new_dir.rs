@@ -9,7 +9,7 @@
 //! directory for a new member's and start an empty cluster.
 
 use crate::{
-    DatadirError, OwnershipError,
+    DatadirError, Marker, OwnershipError,
     dirs::LOST_AND_FOUND,
     make_dir,
     ownership::{Depth, change_owner, warn_if_refused},
@@ -184,8 +184,7 @@ impl Drop for NewDir {
 }
 
 /// Whether `dir` is a directory with nothing but what mounting volumes leaves: `lost+found`, `wal_dir`, and a
-/// `member` that holds no more than those. The marker of a member that was refused for having no data does
-/// not count either.
+/// `member` that holds no more than those. The markers of a member without data do not count either.
 pub(crate) fn is_vacant(dir: &Path, wal_dir: &Path) -> bool {
     let real_wal_dir = wal_dir.canonicalize().ok();
     let is_expected = |entry: fs::DirEntry| {
@@ -193,7 +192,9 @@ pub(crate) fn is_vacant(dir: &Path, wal_dir: &Path) -> bool {
         let path = entry.path();
         name == LOST_AND_FOUND && entry.file_type().is_ok_and(|kind| kind.is_dir())
             || real_wal_dir.is_some() && path.canonicalize().ok() == real_wal_dir
-            || path == crate::Marker::Wiped.path(&dir.join("snap"))
+            || [Marker::Wiped, Marker::OnDatastore, Marker::FromEtcd]
+                .iter()
+                .any(|marker| path == marker.path(&dir.join("snap")))
             || name == "member" && !dir.ends_with("member") && is_vacant(&path, wal_dir)
     };
     fs::read_dir(dir).is_ok_and(|mut entries| entries.all(|entry| entry.is_ok_and(is_expected)))

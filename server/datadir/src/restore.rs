@@ -8,12 +8,12 @@
 use crate::{
     Altered, DatadirError, EngineDir, EngineOptions,
     altered::Progress,
+    bump,
     checksum::check_hash,
     ensure_complete,
     new_dir::{NewDir, can_take_wal, is_vacant},
     new_log::InitialCluster,
 };
-use oxetcd_api::Revision;
 use oxetcd_machine::{
     Member, V2Records,
     meta::{CHECKPOINT_TERM, Notes},
@@ -22,17 +22,12 @@ use oxetcd_storage::{Batch, Buffer, Durability, Engine, Memory, Table};
 use oxetcd_storage_bolt::Reader;
 use oxetcd_v2::Tree;
 use std::{
-    ops::ControlFlow,
     path::{Path, PathBuf},
     sync::Arc,
 };
 
 /// Key of the raft configuration.
 const CONF_STATE: &[u8] = b"confState";
-/// Key of the revision of the last scheduled compaction.
-const SCHEDULED: &[u8] = b"scheduledCompactRev";
-/// Key of the revision of the last finished compaction.
-const FINISHED: &[u8] = b"finishedCompactRev";
 
 /// Source, target and options of a restore.
 #[derive(Clone, Debug)]
@@ -50,7 +45,8 @@ pub struct Restore {
     pub me: u64,
     /// Whether to skip verifying the snapshot's trailing checksum.
     pub skip_hash_check: bool,
-    /// Revisions to skip, so that clients never see one twice. All older revisions are compacted.
+    /// Revisions to skip, so that clients never see one twice. All older revisions are compacted. See
+    /// [`bump::safe_amount`].
     pub bump_revision: u64,
     /// The engine to restore into; `None` for a database in etcd's own format.
     pub backend: Option<String>,
@@ -96,7 +92,7 @@ impl Restore {
         let mut altered = Altered::new(reader).map_err(damaged)?;
         replace_members(&mut altered, &cluster).map_err(damaged)?;
         if self.bump_revision > 0 {
-            bump(&self.snapshot, reader, &mut altered, self.bump_revision)?;
+            bump::by(&self.snapshot, reader, &mut altered, self.bump_revision)?;
         }
         match self.backend.as_deref().filter(|name| *name != crate::engine::BOLT) {
             None => altered.write_to(&snap_dir.join("db"), progress)?,
@@ -110,36 +106,6 @@ impl Restore {
         }
         cluster.write(new, &v2_tree(&mut altered)?)
     }
-}
-
-/// Raises the store's revision by `revisions`, so that clients who saw the old cluster's later revisions
-/// never see those numbers reused. It appends an empty record at the new revision, and schedules a compaction
-/// up to it, which makes watchers of older revisions fail and list again.
-fn bump(
-    snapshot: &Path,
-    reader: &Reader,
-    altered: &mut Altered<'_>,
-    revisions: u64,
-) -> Result<(), DatadirError> {
-    let damaged = DatadirError::in_database(snapshot);
-    // A compaction may have removed the newest records.
-    let meta = altered.table(Table::Meta).map_err(damaged)?;
-    let marks = [SCHEDULED, FINISHED].into_iter().filter_map(|key| Revision::from_bytes(meta.get(key)?));
-    let mut newest = marks.map(|(revision, _)| revision.main).fold(0, i64::max);
-    let visit = |key: &[u8], _: &[u8]| {
-        newest = Revision::from_bytes(key).map_or(newest, |(revision, _)| newest.max(revision.main));
-        ControlFlow::Continue(())
-    };
-    reader.scan(Table::Key.name().as_bytes(), b"", visit).map_err(damaged)?;
-    let amount = i64::try_from(revisions).ok();
-    let bumped = amount.and_then(|amount| newest.checked_add(amount)).filter(|main| *main < i64::MAX / 2);
-    let bumped = bumped.ok_or(DatadirError::RevisionOverflow { revision: newest, bump: revisions })?;
-    // Bumps to at least 2, because etcd counts from 0 in a store without records, although such a store is at
-    // revision 1.
-    let key = Revision::new(bumped.max(2), 0).to_bytes().to_vec();
-    altered.add_key(key.clone(), Vec::new());
-    altered.table(Table::Meta).map_err(damaged)?.insert(SCHEDULED.to_vec(), key);
-    Ok(())
 }
 
 /// The v2 tree stored in the snapshot.
@@ -160,6 +126,7 @@ fn forget_cluster(altered: &mut Altered<'_>) -> Result<(), oxetcd_storage_bolt::
     altered.table(Table::MembersRemoved)?.clear();
     let meta = altered.table(Table::Meta)?;
     meta.remove(CONF_STATE);
+    meta.remove(bump::SEEN);
     // Invalidates the lease checkpoints: terms restart, and leases may have been renewed since the backup.
     meta.remove(CHECKPOINT_TERM);
     Ok(())
@@ -219,7 +186,7 @@ impl RestoreSource {
         let mut altered = Altered::new(&self.reader).map_err(damaged)?;
         forget_cluster(&mut altered).map_err(damaged)?;
         if bump_revision > 0 {
-            bump(&self.path, &self.reader, &mut altered, bump_revision)?;
+            bump::by(&self.path, &self.reader, &mut altered, bump_revision)?;
         }
         Ok(altered)
     }

@@ -146,6 +146,14 @@ pub struct ForceFlag<'a> {
     pub has_pending_change: bool,
 }
 
+/// Whether the other members may have acknowledged writes without this one. With one or two voters, each of
+/// them has every committed entry.
+pub fn may_lack_writes(log: &Log<'_>, flag: ForceFlag<'_>) -> bool {
+    let voters = log.members.iter().filter(|member| !member.is_learner).count();
+    let is_learner = log.members.iter().any(|member| member.id == log.id && member.is_learner);
+    voters > 2 || is_learner || flag.has_pending_change
+}
+
 /// Decides how the member starts. `flag` is present if it was given `--force-new-cluster`. The closure
 /// `has_quorum` asks the peers whether the cluster can still elect a leader, and is called only for a
 /// repeated flag.
@@ -189,11 +197,8 @@ pub fn decide(
     if has_moved && !is_sole_voter(log.id, log.members) {
         return Start::ForcedCopy;
     }
-    // With one or two voters, each of them has every committed entry. With more, the others may have
-    // acknowledged writes without this member, and their silence may be only a power cut.
-    let voters = log.members.iter().filter(|member| !member.is_learner).count();
-    let is_learner = log.members.iter().any(|member| member.id == log.id && member.is_learner);
-    if voters > 2 || is_learner || flag.has_pending_change || has_quorum() {
+    // The silence of the others may be only a power cut.
+    if may_lack_writes(log, flag) || has_quorum() {
         return Start::IgnoringFlag;
     }
     // There is no quorum, so the flag is obeyed. But a member that is alone could never have refused data

@@ -272,7 +272,9 @@ impl Comparison<'_> {
         revision: i64,
     ) -> Option<Outcome> {
         let sample = match answer {
-            Ok(sample) => sample,
+            Ok(sample) => *sample,
+            // A peer that was restored with a larger bump has compacted a revision that it never had.
+            Err(NoSample::Compacted) => self.host.hash_of(peer, NO_RECORDS, self.wait).await.ok()?,
             // Lag cannot explain a peer that is still behind after its linearizable read.
             Err(error) => return (*error == NoSample::Behind).then_some(Outcome::OtherData),
         };

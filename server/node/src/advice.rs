@@ -1,6 +1,6 @@
 //! Recovery instructions that end the error messages of a member whose data cannot be used.
 
-use oxetcd_datadir::{Finding, Marker, index_cache::IndexCache};
+use oxetcd_datadir::{Finding, Marker, checksum_file, index_cache::IndexCache};
 use std::path::Path;
 
 /// The directory of the database, relative to the data directory.
@@ -24,6 +24,7 @@ pub(crate) fn overrule(finding: Finding, snap_dir: &Path) -> String {
             "start it once with --force-new-cluster, after stopping the others".to_owned()
         }
         Finding::CacheMismatch => IndexCache::path_beside(snap_dir).display().to_string(),
+        Finding::ChecksumMismatch => return checksum_file::advice(snap_dir),
     };
     format!(
         "It serves nothing until its data are replaced, or the same check confirms them (to serve them anyway, delete {} and {skip_check})",

@@ -183,6 +183,12 @@ pub enum Error {
     /// The v2 store has reached its size limit.
     #[error("the keys take more than {} bytes: delete some", limits::V2_TREE_BYTES)]
     V2StoreFull,
+    /// The first v2 write would keep a migrated cluster from going back to etcd.
+    #[error(
+        "etcdserver: v2 API: this cluster was migrated from etcd, which could not start on its data after a v2 write; \
+         to allow v2 writes, start the members with --enable-v2"
+    )]
+    V2NotEnabled,
     /// The named member would crash on a v2 log entry.
     #[error("etcdserver: v2 API: member {0} runs etcd 3.6 or later, which cannot read v2 entries")]
     V2Unsupported(String),
@@ -265,7 +271,7 @@ impl Error {
             MemberExists | PeerUrlExists | MemberNotLearner | LearnerNotReady => {
                 ErrorKind::FailedPrecondition
             }
-            TooManyLearners | CertificateNotForwarded | V2(_) | V2Unsupported(_) => {
+            TooManyLearners | CertificateNotForwarded | V2(_) | V2NotEnabled | V2Unsupported(_) => {
                 ErrorKind::FailedPrecondition
             }
             ClusterVersionUnavailable | DowngradeInProgress | PermissionKept(_) => {

@@ -43,7 +43,7 @@ pub use autopilot::{PendingMember, Unreached, note_failure};
 pub use clock::unix_nanos;
 pub use error::{Error, ErrorKind};
 pub use fatal::{
-    ConfChangeError, DataError, DataLoss, DatastoreError, Divergence, FatalError, KeyFileError,
+    ConfChangeError, DataError, DataLoss, DatastoreError, Divergence, EarlierData, FatalError, KeyFileError,
     MembershipError, SettingError,
 };
 pub use handles::{

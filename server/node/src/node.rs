@@ -56,7 +56,14 @@ impl Node {
     /// The v2 store.
     pub fn v2(&self) -> V2<'_> {
         let Components { cluster, database, log, metrics, .. } = &*self.0;
-        V2 { cluster, database, log, metrics, logins: self.0.authorizer.logins() }
+        V2 {
+            cluster,
+            database,
+            log,
+            metrics,
+            first_write: self.0.first_v2_write,
+            logins: self.0.authorizer.logins(),
+        }
     }
 
     /// This member's id.

@@ -128,7 +128,7 @@ async fn dry_run(config: &Config, options: &mut Options, report: &mut Report) {
                     if let Some(live) = &live {
                         compare_hashes(&served, live, options, report).await;
                     }
-                    if config.listen.v2 && !served.has_v2_data {
+                    if config.listen.is_v2_requested && !served.has_v2_data {
                         advise_on_v2(live.as_ref(), options, report).await;
                     }
                     if let Ok(owner) = source.owner() {

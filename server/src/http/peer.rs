@@ -9,7 +9,7 @@ use oxetcd_node::{
     Error, Node,
     peer_routes::{
         AUTOPILOT, GATE_HEADER, LEASE_RENEW, LEASE_TIME_TO_LIVE, MEMBER_REPORT, PROMOTABLE, PROMOTE,
-        V2_SUPPORTED,
+        V2_FROM_ETCD, V2_SUPPORTED,
     },
 };
 use oxetcd_transport::server::Drained;
@@ -32,7 +32,7 @@ pub(crate) async fn answer(member: &Node, request: Request<Drained>) -> Text {
         MEMBER_REPORT if request.method() == Method::POST => {
             Text::ok(member.cluster().report()).with_type(JSON)
         }
-        V2_SUPPORTED if get => Text::ok("true"),
+        V2_SUPPORTED if get => Text::ok(if member.v2().is_from_etcd() { V2_FROM_ETCD } else { "true" }),
         LEASE_RENEW | LEASE_TIME_TO_LIVE => {
             #[cfg(feature = "failpoints")]
             oxetcd_node::failpoint(match request.uri().path() {

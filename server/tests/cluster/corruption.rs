@@ -16,13 +16,20 @@ use tonic::{Code, Status};
 
 const LIMIT: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(100);
-/// All data are compared each second, so a member that differs may start.
-const FLAGS: [&str; 2] = ["--corrupt-check-time", "1s"];
+const NO_START_CHECK: &str = "--feature-gates=InitialCorruptCheck=false";
+/// All data are compared each second, and a member that differs may start.
+const FLAGS: [&str; 2] = ["--corrupt-check-time=1s", NO_START_CHECK];
 
 const OUTVOTED: &str = "member/snap/corrupt.outvoted";
 
-/// Changes one byte of the first record that a stopped member holds. A second call undoes that.
+/// As [`flip`], in a way that only a peer can notice: the member rebuilds its checksum.
 pub(crate) fn damage(data_dir: &Path) {
+    flip(data_dir);
+    oxetcd_datadir::checksum_file::remove(&data_dir.join("member/snap")).expect("removed");
+}
+
+/// Changes one byte of the first record that a stopped member holds. A second call undoes that.
+pub(crate) fn flip(data_dir: &Path) {
     let path = data_dir.join("member/snap/db");
     assert!(path.exists(), "the engine is not where it was");
     let engine = oxetcd_storage_bolt::Bolt::open(path).expect("nobody uses it");
@@ -304,10 +311,9 @@ async fn a_damaged_learner_stops_itself_and_raises_no_alarm() {
     if !require_ours() {
         return;
     }
-    // These intervals also turn the check at startup off.
     for flag in ["--corrupt-check-time=1s", "--compact-hash-check-time=1s"] {
         // It takes two voters to show that the learner is the damaged one.
-        let mut cluster = Cluster::start_steady(2, &[flag]).await;
+        let mut cluster = Cluster::start_steady(2, &[flag, NO_START_CHECK]).await;
         let leader = cluster.leader().await;
         let url = cluster.member(leader).url();
         ask_until(|| ask::put(&url, "first", "value")).await;
@@ -316,7 +322,7 @@ async fn a_damaged_learner_stops_itself_and_raises_no_alarm() {
         damage(&cluster.member(learner).data_dir());
         // The leader must find the difference first.
         let flags = std::mem::take(&mut cluster.member(learner).flags);
-        cluster.member(learner).flags.push("--feature-gates=InitialCorruptCheck=false".to_owned());
+        cluster.member(learner).flags.push(NO_START_CHECK.to_owned());
         cluster.restart(learner).await;
         ask_until(|| compact(&url)).await;
         ask_until(|| put(&url)).await;
@@ -337,7 +343,7 @@ async fn a_damaged_sole_voter_raises_the_alarm_and_leaves_its_learner_running() 
     if !require_ours() {
         return;
     }
-    let mut cluster = Cluster::start_steady(1, &["--corrupt-check-time=1s"]).await;
+    let mut cluster = Cluster::start_steady(1, &FLAGS).await;
     let url = cluster.member(0).url();
     ask_until(|| ask::put(&url, "first", "value")).await;
     let learner = cluster.add_learner(&program()).await;

@@ -12,6 +12,7 @@ mod barriers;
 mod both_logs;
 mod bumped;
 mod chaos;
+mod checksum;
 mod code_paths;
 #[cfg(target_os = "linux")]
 mod container;
@@ -52,6 +53,7 @@ mod postgres_lost_rows;
 mod postgres_partial;
 mod replaced_dir;
 mod restarts;
+mod revisions;
 mod rollback;
 mod root_password;
 mod sabotage;

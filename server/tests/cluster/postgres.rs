@@ -313,3 +313,26 @@ async fn an_outage_does_not_fail_a_write_that_can_still_commit() {
         assert_eq!(value(&cluster.member(0).url(), "k").await.as_deref(), Some("new"));
     }
 }
+
+#[test]
+#[ignore = "full tier"]
+fn no_empty_cluster_is_created_after_a_lost_schema_or_beside_kine() {
+    let Some(postgres) = own_database() else { return };
+    let dir = tempfile::tempdir().unwrap();
+    let start = |name: &str, url: &str, flags: &[&str]| {
+        Server::try_start(&dir.path().join(name), &[&["--datastore-endpoint", url], flags].concat())
+    };
+    let url = postgres.url();
+    assert!(start("served", &url, &[]).unwrap().terminate().success());
+    postgres.sql(&format!("ALTER SCHEMA {} RENAME TO elsewhere", Postgres::schema_of(&url)));
+    let said = start("served", &url, &[]).err().expect("it serves an empty store").output;
+    assert!(said.contains("has served a cluster from the database"), "{said}");
+
+    postgres.sql("CREATE TABLE kine (name text, prev_revision bigint)");
+    start("beside-no-keys", &postgres.url(), &[]).unwrap();
+    postgres.sql("INSERT INTO kine VALUES ('/registry/key', 0)");
+    let said = start("new", &url, &[]).err().expect("it serves an empty store").output;
+    assert!(said.contains("kine's table") && said.contains("--force-new-cluster"), "{said}");
+    assert!(start("served", &url, &["--force-new-cluster"]).unwrap().terminate().success());
+    start("new", &url, &[]).expect("the schema exists");
+}

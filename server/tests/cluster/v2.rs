@@ -218,3 +218,31 @@ async fn the_first_write_does_not_need_a_member_that_is_down() {
     let answer = answered(&url, "PUT", "/v2/keys/first?value=1").await;
     assert!(answer.body.contains(r#""key":"/first""#), "{answer:?}");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_migrated_cluster_and_its_new_members_refuse_the_first_v2_write() {
+    use crate::cluster::harness::{cluster::program, recovery::NO_RECONFIG_CHECK, v2::ask};
+    let mut cluster = Cluster::start_with(&program(), 1, &[NO_RECONFIG_CHECK]).await;
+    cluster.put_everywhere("key", "value").await;
+    cluster.member(0).terminate().await;
+    // A copy lacks oxetcd's signature, like a database that etcd has written last.
+    let db = cluster.member(0).data_dir().join("member/snap/db");
+    let reader = oxetcd_storage_bolt::Reader::open_alone(&db).unwrap();
+    oxetcd_datadir::Altered::new(&reader).unwrap().write_to(&db, &mut |_| {}).unwrap();
+    drop(reader);
+    cluster.restart(0).await;
+    cluster.member(0).terminate().await;
+    cluster.restart(0).await;
+    let added = cluster.add(&program()).await;
+    for url in cluster.running_urls() {
+        let answer = ask(&url, "PUT", "/v2/keys/stray?value=1").await.unwrap();
+        assert!(answer.status >= 400 && answer.body.contains("--enable-v2"), "{answer:?}");
+    }
+    cluster.member(added).terminate().await;
+    cluster.member(added).flags.push("--enable-v2".to_owned());
+    cluster.restart(added).await;
+    for index in [added, 0] {
+        let answer = ask(&cluster.member(index).url(), "PUT", "/v2/keys/wanted?value=1").await.unwrap();
+        assert!(answer.status < 300, "{answer:?}");
+    }
+}

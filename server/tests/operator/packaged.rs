@@ -67,6 +67,19 @@ fn named_member_is_refused_beside_its_data_in_default_etcd() -> Outcome {
 }
 
 #[test]
+fn renamed_member_is_refused_beside_its_data() -> Outcome {
+    let dir = tempfile::tempdir()?;
+    let url = "--initial-advertise-peer-urls=http://192.0.2.1:2380";
+    assert!(Server::start(&dir.path().join("old.etcd"), &["--name=old", url]).terminate().success());
+    let check = |url: &str| {
+        Command::new(server_program()).current_dir(&dir).args(["check-config", "--name=new", url]).output()
+    };
+    assert!(String::from_utf8_lossy(&check(url)?.stderr).contains("old.etcd"));
+    assert!(check("--initial-advertise-peer-urls=http://192.0.2.2:2380")?.status.success());
+    Ok(())
+}
+
+#[test]
 fn variables_and_flags_override_container_defaults() -> Outcome {
     let plain = Config::parse_flags(["--container-defaults"])?;
     assert_eq!(plain.member.data_dir, Path::new("/var/lib/etcd"));

@@ -52,9 +52,9 @@ impl Tree {
     /// directories and `enabled` flag that remain once all users and roles are deleted.
     pub fn has_visible_content(&self) -> bool {
         const AUTH: &str = "2";
-        let is_filled = |node: &Node| node.visible_children(true).next().is_some();
-        self.root.visible_children(true).any(|(name, node)| match &**name {
-            AUTH => node.visible_children(true).any(|(_, child)| is_filled(child)),
+        let is_filled = |node: &Node| node.visible_children().next().is_some();
+        self.root.visible_children().any(|(name, node)| match &**name {
+            AUTH => node.visible_children().any(|(_, child)| is_filled(child)),
             _ => is_filled(node),
         })
     }

@@ -23,6 +23,17 @@ pub struct Database {
     records: Arc<Records>,
 }
 
+/// What a database holds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Contents {
+    /// The schema has a cluster.
+    Cluster,
+    /// The schema has no cluster, but some schema has keys in a table of kine.
+    KineKeys,
+    /// Neither.
+    Nothing,
+}
+
 /// The state of the database as a starting member would find it.
 #[derive(Debug, Default)]
 #[non_exhaustive]
@@ -78,6 +89,20 @@ impl Database {
         connection.release();
         let records = Arc::new(Records::new(hosts.clone(), schema.clone())?);
         Ok(Database { schema, hosts, records })
+    }
+
+    /// Finds out, without writing, whether [`Database::open`] would create a cluster.
+    ///
+    /// # Errors
+    /// As [`Database::open`].
+    pub async fn contents(settings: &Settings) -> Result<Contents, StoreError> {
+        let pool = Pool::new(Hosts::new(settings), 1);
+        let mut connection = pool.get().await?;
+        Ok(match setup::inspect(&mut connection, &settings.schema).await? {
+            Found::Cluster { .. } => Contents::Cluster,
+            Found::Nothing { .. } if setup::has_kine_keys(&mut connection).await? => Contents::KineKeys,
+            Found::Nothing { .. } => Contents::Nothing,
+        })
     }
 
     /// Makes the checks of [`Database::open`] without writing, and returns the warnings that it would log,

@@ -40,5 +40,5 @@ mod setup;
 mod tls;
 mod uplink;
 
-pub use database::{Database, Inspection};
+pub use database::{Contents, Database, Inspection};
 pub use settings::{Settings, SettingsError};

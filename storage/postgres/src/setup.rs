@@ -42,17 +42,19 @@ const SETTLE_TIME: Duration = Duration::from_secs(1);
 const DURABILITY: &str = "\
     SELECT current_setting('fsync') = 'off', current_setting('autovacuum') = 'off', \
         current_setting('synchronous_standby_names') = '' AND EXISTS (SELECT FROM pg_stat_replication), \
-        EXISTS (SELECT FROM pg_settings WHERE name = 'citus.recover_2pc_interval' AND setting::bigint NOT BETWEEN 1 AND 5000), \
-        EXISTS (SELECT FROM pg_class c JOIN pg_attribute ON attrelid = c.oid WHERE relname = 'kine' AND attname = 'prev_revision')";
-const DURABILITY_WARNINGS: [&str; 5] = [
+        EXISTS (SELECT FROM pg_settings WHERE name = 'citus.recover_2pc_interval' AND setting::bigint NOT BETWEEN 1 AND 5000)";
+const DURABILITY_WARNINGS: [&str; 4] = [
     "the database runs with fsync=off: a power loss can destroy acknowledged writes",
     "the database runs with autovacuum=off: its tables grow until they are vacuumed",
     "the database replicates only asynchronously: a failover loses acknowledged writes; set synchronous_standby_names",
     "Citus is slow to recover prepared transactions, which delays the startup of members after a failover; \
      set citus.recover_2pc_interval to 2s",
-    "the database has kine's table, whose keys this cluster does not see: migrate them as described under \
-     \"From kine\" in docs/postgres.md, and then drop or rename the table",
 ];
+
+/// The size of a table tells whether it has ever had a row, and needs no privilege on it.
+const KINE_KEYS: &str = "\
+    SELECT FROM pg_class c JOIN pg_attribute ON attrelid = c.oid \
+    WHERE relname = 'kine' AND attname = 'prev_revision' AND pg_relation_size(c.oid) > 0";
 
 const UNCHECKED_WARNING: &str = "the database does not show its settings or pg_stat_replication: make sure that \
     fsync and autovacuum are on, and that replication is synchronous";
@@ -212,7 +214,12 @@ pub(crate) async fn missing_bytes(connection: &mut Connection, schema: &Schema) 
     }
 }
 
-/// Settings of the server that endanger the data or its availability, and data that a member would ignore.
+/// Whether any schema has a table of kine with keys.
+pub(crate) async fn has_kine_keys(connection: &mut Connection) -> Result<bool> {
+    Ok(!connection.query(KINE_KEYS, &[]).await?.is_empty())
+}
+
+/// Settings of the server that endanger the data or its availability.
 pub(crate) async fn warnings(connection: &mut Connection) -> Result<Vec<&'static str>> {
     let rows = match connection.query(DURABILITY, &[]).await {
         // A hosted database may withhold a view or a setting, none of which a member needs.

@@ -76,13 +76,12 @@ lose_first_disk() {
 }
 
 restore() {
-    local bump cluster=n1=https://192.0.2.1:2380,n2=https://192.0.2.2:2380,n3=https://192.0.2.3:2380
+    local cluster=n1=https://192.0.2.1:2380,n2=https://192.0.2.2:2380,n3=https://192.0.2.3:2380
     back_up follow 1 recovery.md "Save a backup" 1
     for n in 2 3; do on 1 cat backup.db | put $n backup.db; done
-    bump=$(follow 1 recovery.md "Restore a backup" 2)
     at_once follow kubeadm.md "Restore a backup" 1
     expect_only_backup
-    for n in 1 2 3; do follow $n kubeadm.md "Restore a backup" 2 BUMP="$bump" CLUSTER=$cluster; done
+    for n in 1 2 3; do follow $n kubeadm.md "Restore a backup" 2 CLUSTER=$cluster; done
     check_restored
 }
 

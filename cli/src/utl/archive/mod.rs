@@ -12,7 +12,8 @@ use crate::{
     progress,
 };
 use oxetcd_archive::{Archive, Error, Identities, Store, Target};
-use std::path::PathBuf;
+use oxetcd_datadir::bump::safe_revision;
+use std::{path::PathBuf, time::SystemTime};
 
 static HISTORY: Flag = Flag::text("history", "", "use only the history whose name starts with this");
 static IDENTITY: Flag = Flag::new(
@@ -111,19 +112,8 @@ async fn restore(invocation: &mut Invocation) -> Result<(), Failure> {
             "Warning: the archive has {histories} histories, and {id} was used; see `etcdutl archive list` and --history"
         );
     }
-    let bump = bumped_revision(restored.highest_revision, jiff::Timestamp::now()) - restored.reached.revision;
+    let bump = safe_revision(restored.highest_revision, Some(SystemTime::now())) - restored.reached.revision;
     show(&invocation.out, style, &report::Reached { restored: &restored, output: &output, bump })
-}
-
-/// Chooses a revision above any that clients have seen. Unix time in microseconds grows faster than any
-/// cluster's revision, so it also exceeds that of an earlier restore which this archive does not cover.
-fn bumped_revision(highest: i64, now: jiff::Timestamp) -> i64 {
-    const MARGIN: i64 = 1_000_000_000;
-    if now.as_microsecond() > highest {
-        now.as_microsecond().max(MARGIN)
-    } else {
-        highest.saturating_add(MARGIN)
-    }
 }
 
 fn target(invocation: &Invocation) -> Result<Target, Failure> {
@@ -138,6 +128,13 @@ fn target(invocation: &Invocation) -> Result<Target, Failure> {
             let text = matches.text(&TO_TIME);
             let time = time::parse(&text, &jiff::ZonedDateTime::now())
                 .map_err(|error| Failure::new(exit::ERROR, format!("--to-time {text:?}: {error}")))?;
+            // The minute allows for clocks that differ.
+            if time.as_second() > jiff::Timestamp::now().as_second() + 60 {
+                return Err(failed(format!(
+                    "--to-time {text:?} is {time}, which is in the future; check the time zone, or omit the flag to \
+                     restore the newest state"
+                )));
+            }
             errln!("Restoring up to {time}");
             Ok(Target::Time(time.as_microsecond()))
         }

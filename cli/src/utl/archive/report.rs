@@ -144,7 +144,7 @@ impl Answer for Reached<'_> {
         );
         line!(
             page,
-            "For clients that cache by revision, restore it now with --bump-revision {} --mark-compacted",
+            "`etcdutl snapshot restore` skips all archived revisions. With etcd's own, add --bump-revision {} --mark-compacted",
             self.bump
         );
     }

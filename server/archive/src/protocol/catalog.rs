@@ -87,6 +87,8 @@ pub(crate) struct Catalog {
     pub(crate) segments: Vec<Stored<Segment>>,
     /// The segments that markers name. They show how far the log went, even if the segments are lost.
     pub(crate) heads: Vec<Segment>,
+    /// The revision of the oldest base in the store, even if that is outside the listed scope; 0 without one.
+    pub(crate) first_revision: i64,
 }
 
 /// How a replay gets to a segment.
@@ -108,7 +110,7 @@ pub(super) enum Select {
 
 impl Catalog {
     pub(crate) fn new(id: HistoryId) -> Catalog {
-        Catalog { id, bases: Vec::new(), segments: Vec::new(), heads: Vec::new() }
+        Catalog { id, bases: Vec::new(), segments: Vec::new(), heads: Vec::new(), first_revision: 0 }
     }
 
     /// Lists `directory`, and adds the segments and parts that `select` keeps.

@@ -58,6 +58,12 @@ pub(crate) async fn survey(
     Ok((catalogs, highest))
 }
 
+/// The ids of the clusters that have archived a write.
+pub(crate) async fn clusters_with_data(store: &impl Objects) -> Result<BTreeSet<u64>, Error> {
+    let markers = Markers::list(store).await?;
+    Ok(markers.all().filter(|head| head.last.revision > 1).map(|head| head.history.cluster_id).collect())
+}
+
 /// Lists a history until every object that seems missing was missing in the previous listing too.
 async fn list_until_stable(
     store: &impl Objects,
@@ -84,6 +90,7 @@ async fn list_history(store: &impl Objects, id: HistoryId, scope: Option<Scope>)
     let mut catalog = Catalog::new(id);
     catalog.heads = Markers::list(store).await?.of(id).collect();
     catalog.list(store, Directory::Bases(id, 0), |_| Select::Keep).await?;
+    catalog.first_revision = catalog.bases.first().map_or(0, |base| base.mark().revision);
     list_log(store, &mut catalog, scope).await?;
 
     // If the head has moved meanwhile, the objects after the old head may have holes. Otherwise they are

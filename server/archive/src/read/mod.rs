@@ -236,7 +236,14 @@ impl Archive {
                 }
                 (plan, _) => plan?,
             };
-            match replay::restore(&self.store, &self.identities, &plan, output, progress) {
+            match replay::restore(
+                &self.store,
+                &self.identities,
+                &plan,
+                self.highest_revision,
+                output,
+                progress,
+            ) {
                 Ok(mut cursor) => {
                     // An error is ignored, because the file is already written. The following segments only
                     // narrow the range of revisions in the warning.

@@ -11,7 +11,7 @@ use crate::{
     store::Store,
 };
 use bytes::Bytes;
-use oxetcd_datadir::Export;
+use oxetcd_datadir::{Export, bump};
 use oxetcd_lease::LeaseConfig;
 use oxetcd_machine::{Machine, meta::Applied};
 use oxetcd_mvcc::{Compaction, Progress};
@@ -37,11 +37,12 @@ const BATCH_ENTRIES: u64 = 512;
 /// Records per batch of a compaction.
 const COMPACTION_RECORDS: usize = 10_000;
 
-/// Carries out `plan`, and replaces `output` by the result.
+/// Carries out `plan`, and replaces `output` by the result. Clients have seen up to `highest_revision`.
 pub(super) fn restore(
     store: &Store,
     identities: &Identities,
     plan: &Plan,
+    highest_revision: i64,
     output: &Path,
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<Cursor, Error> {
@@ -72,6 +73,7 @@ pub(super) fn restore(
     let mut replay = Replay::open(&database, plan)?;
     read(&segments, &mut |segment, plain| replay.apply(segment, plain))?;
     replay.commits.wait()?;
+    bump::note_seen(&replay.machine.buffer().begin(), replay.cursor.at.revision, highest_revision);
     let export = Export::new(replay.machine.buffer().checkpoint()?)?;
     let file = BufWriter::with_capacity(1 << 20, create(&snapshot).map_err(failed)?);
     let written = export.write(export.plan()?, Appender::new(Cancellable { file, store }));

@@ -18,7 +18,7 @@ mod tests;
 use crate::{
     error::{Damage, Error, catch_panic, with_root_cause},
     format::{HEADS, ROOT},
-    protocol::Flow,
+    protocol::{self, Flow},
 };
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream::BoxStream};
@@ -26,7 +26,7 @@ use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt, local::LocalFileSyst
 use parking_lot::Mutex;
 use retry::{Cause, is_internal_server_error};
 use std::{
-    collections::HashSet,
+    collections::{BTreeSet, HashSet},
     io,
     path::PathBuf,
     sync::{
@@ -195,6 +195,14 @@ impl Store {
         });
         listed.and(store.delete_names(vec![name.clone()]))?;
         if is_listed { Ok(()) } else { Err(Error::NotListed(name)) }
+    }
+
+    /// The ids of the clusters that have archived a write here.
+    ///
+    /// # Errors
+    /// When the store fails, or does not answer within `timeout`.
+    pub fn clusters_with_data(&self, timeout: Duration) -> Result<BTreeSet<u64>, Error> {
+        protocol::complete(protocol::clusters_with_data(&Store { timeout, ..self.clone() }))
     }
 
     /// Fails all calls, also those in progress, with [`Error::Cancelled`].

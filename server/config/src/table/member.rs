@@ -96,7 +96,7 @@ pub(super) const MEMBER: &[Flag] = &[
         "enable-v2",
         Bool,
         "true",
-        "Serve the v2 API, which stores nothing until a client writes to it. Not a flag of etcd.",
+        "Serve the v2 API. A cluster that was migrated from etcd accepts v2 writes only if this is given. Not a flag of etcd.",
     ),
     flag("raft-write-timeout", Duration, "5s", "Write timeout on peer connections; at least 5s.").no_key(),
     flag("feature-gates", Gates, "", "Feature gates to enable or disable, as Name=true,Other=false."),

@@ -26,7 +26,7 @@ use oxetcd_mvcc::{
         index_cache::{Coverage, IndexCheck},
     },
 };
-use oxetcd_storage::Buffer;
+use oxetcd_storage::{Buffer, internal::checksum::RecordSum};
 use std::{
     fs::{self, File},
     io,
@@ -252,7 +252,7 @@ impl IndexCache {
 }
 
 /// Reads the whole database once: checks its pages, finds the free ones, and compares its records with the
-/// index. Returns `false` if `is_cancelled` has ended it early.
+/// index and with their checksum. Returns `false` if `is_cancelled` has ended it early.
 ///
 /// # Errors
 /// When the database is damaged, or its records are not those of the index.
@@ -263,13 +263,16 @@ pub fn run_check(
 ) -> oxetcd_mvcc::Result<bool> {
     let Some(engine) = buffer.engine().resumable() else { return Ok(false) };
     let mut outcome = Ok(());
+    let mut sum = RecordSum::default();
     let is_complete = engine.finish_open(&mut |rev_key, record| {
+        sum.add(rev_key, record);
         outcome = check.add(rev_key, record);
         if outcome.is_err() || is_cancelled() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     })?;
     outcome?;
     if is_complete {
         check.finish()?;
+        buffer.checksum().map_or(Ok(()), |checksum| checksum.verify(checksum.at_open(), sum))?;
     }
     Ok(is_complete)
 }

@@ -27,7 +27,7 @@ pub use change::{InvalidChange, decode_change, encode_change};
 pub(crate) use establish::BACKUP_PEER_URL;
 pub use establish::{Established, Occasion, establish, is_etcd_backup};
 pub use membership::{Membership, Mismatch, Roles};
-pub use names::{lists_name, stored_members};
+pub use names::{belongs_to, lists_name, stored_members};
 pub use refusal::{EstablishError, Refusal};
 pub use replay::RaftFiles;
 pub(crate) use replay::Replayed;

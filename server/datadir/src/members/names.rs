@@ -31,6 +31,17 @@ pub fn lists_name(data_dir: &Path, name: &str) -> Result<bool, DatadirError> {
     }
 }
 
+/// Whether `data_dir` belongs to a stopped member with these peer URLs. Writes nothing there.
+pub fn belongs_to(data_dir: &Path, peer_urls: &[String]) -> bool {
+    let stored = Offline::find_read_only(data_dir, LOCK_WAIT).and_then(|data| stored_members(&data));
+    let mut members = stored.into_iter().flatten();
+    let Some(listed) = members.find(|member| member.peer_urls.iter().any(|url| peer_urls.contains(url)))
+    else {
+        return false;
+    };
+    Survivor::from_wal(data_dir, None).is_ok_and(|log| log.member_id == listed.id)
+}
+
 fn is_added_in_wal(data_dir: &Path, name: &str) -> bool {
     let Ok(log) = Survivor::from_wal(data_dir, None) else { return false };
     let mut changes = log.entries.iter().filter(|entry| entry.r#type() == EntryType::EntryConfChange);

@@ -133,7 +133,11 @@ fn after_joining_another_revision_is_no_lag() {
         assert_eq!(joined(&Scripted::beside(&[leaderless(peer); 2]), check), Ok(check));
     }
     let compacted = Scripted::beside(&[has(COMPACTED); 2]);
-    assert_eq!(joined(&compacted, StartCheck::Unconfirmed), Ok(StartCheck::Unconfirmed));
+    assert_eq!(
+        joined(&compacted, StartCheck::Unconfirmed),
+        Err(DIFFERS),
+        "as after a restore with a larger bump"
+    );
     let host = Scripted::beside(&[has(ahead); 2]);
     host.members.lock().insert(1, leaderless(SAME));
     assert_eq!(joined(&host, StartCheck::Hashed), Ok(StartCheck::Hashed));

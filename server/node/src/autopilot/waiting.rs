@@ -8,7 +8,10 @@ use super::{
     survey::{call, seeds, survey},
 };
 use crate::{
-    FatalError, MembershipError, bootstrap::Joining, coordination::versions::check_versions, peer::PeerClient,
+    FatalError, MembershipError,
+    bootstrap::{Joining, earlier_data},
+    coordination::{origin, versions::check_versions},
+    peer::PeerClient,
 };
 use oxetcd_autopilot::{Contacts, Identity, Joiner, PeerFinder, Record, Step, Stranger, Wait};
 use oxetcd_config::Config;
@@ -165,12 +168,21 @@ impl PendingMember {
         if own.name.is_empty() {
             check_versions(client, &members, own.id, config.raft.request_timeout()).await?;
         }
+        // Autopilot draws a new cluster id each time, so any other cluster in the archive came before this one.
+        if let Some(seat) = record.seat.as_ref().filter(|seat| seat.is_initial_member)
+            && let Some(evidence) = earlier_data::find(config, |archived| archived != seat.cluster_id).await
+        {
+            return Err(MembershipError::EmptyBesideData(evidence).into());
+        }
         if self.fault.is_some() {
             let reason = format!(
                 "the old id is removed, and its data is now in {}",
                 self.files.set_aside()?.display()
             );
             record_action(&self.metrics, "set_aside", own.id, &reason);
+        }
+        if own.name.is_empty() {
+            origin::inherit(config, client, &members, own.id).await?;
         }
         self.files.save(&record)?;
         match record.seat.is_some_and(|seat| seat.is_initial_member) {

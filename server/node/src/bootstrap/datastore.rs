@@ -65,7 +65,9 @@ pub(crate) async fn load(config: &Config, leases: LeaseConfig) -> Result<Loaded,
         retry(|| log.set_halted(None)).await?;
         tracing::warn!(reason, "resuming the halted cluster; now remove --force-new-cluster");
     } else if config.member.force_new_cluster {
-        tracing::warn!("ignoring --force-new-cluster, because the cluster is not halted; remove the flag");
+        tracing::warn!(
+            "the cluster is not halted; remove --force-new-cluster, which would accept a later loss of data"
+        );
     }
     let (mailbox, inbox) = Mailbox::new();
     let urls = peer_urls(config);
@@ -194,36 +196,64 @@ fn settings(config: &Config) -> Result<oxetcd_postgres::Settings, DatastoreError
 
 /// Checks the URL and, if `is_online`, the database, without writing. Returns warnings about its settings.
 #[cfg(feature = "postgres")]
-pub(crate) async fn check(config: &Config, is_online: bool) -> Result<Vec<&'static str>, DatastoreError> {
+pub(crate) async fn check(config: &Config, is_online: bool) -> Result<Vec<&'static str>, FatalError> {
     let settings = settings(config)?;
     if !is_online {
         return Ok(Vec::new());
     }
     let must_exist = config.cluster.state == oxetcd_config::ClusterState::Existing;
-    let mut found = oxetcd_postgres::Database::inspect(&settings, must_exist).await?;
+    let mut found =
+        oxetcd_postgres::Database::inspect(&settings, must_exist).await.map_err(DatastoreError::from)?;
+    refuse_empty_beside_data(config, &settings).await?;
     if halt_to_lift(config, found.halted)?.is_some() {
         found.warnings.push("the cluster is halted, and --force-new-cluster accepts the loss of data");
     }
     match found.missing_bytes {
         0 => Ok(found.warnings),
-        bytes => Err(EngineError::MissingRecords { bytes }.into()),
+        bytes => Err(DatastoreError::from(EngineError::MissingRecords { bytes }).into()),
     }
 }
 
 #[cfg(not(feature = "postgres"))]
-pub(crate) async fn check(_: &Config, _: bool) -> Result<Vec<&'static str>, DatastoreError> {
-    Err(DatastoreError::NotBuilt)
+pub(crate) async fn check(_: &Config, _: bool) -> Result<Vec<&'static str>, FatalError> {
+    Err(DatastoreError::NotBuilt.into())
+}
+
+/// Fails if this start would create a cluster although there were [earlier data](super::earlier_data).
+#[cfg(feature = "postgres")]
+async fn refuse_empty_beside_data(
+    config: &Config,
+    settings: &oxetcd_postgres::Settings,
+) -> Result<(), FatalError> {
+    use oxetcd_postgres::{Contents, Database};
+    let contents = || retry(|| Database::contents(settings));
+    let evidence = match contents().await? {
+        Contents::Cluster => None,
+        Contents::KineKeys => (!config.member.force_new_cluster).then_some(crate::EarlierData::Kine),
+        Contents::Nothing => super::earlier_data::find(config, |_| true).await,
+    };
+    match evidence {
+        // Another member may have created the cluster meanwhile, and archived its first writes.
+        Some(evidence) if contents().await? != Contents::Cluster => {
+            Err(crate::MembershipError::EmptyBesideData(evidence).into())
+        }
+        _ => Ok(()),
+    }
 }
 
 #[cfg(feature = "postgres")]
 async fn connect(config: &Config) -> Result<Connected, FatalError> {
     let settings = settings(config)?;
     let database = match config.cluster.state {
-        oxetcd_config::ClusterState::New => retry(|| oxetcd_postgres::Database::open(&settings)).await?,
+        oxetcd_config::ClusterState::New => {
+            refuse_empty_beside_data(config, &settings).await?;
+            retry(|| oxetcd_postgres::Database::open(&settings)).await?
+        }
         oxetcd_config::ClusterState::Existing => {
             retry(|| oxetcd_postgres::Database::open_existing(&settings)).await?
         }
     };
+    super::earlier_data::note_datastore(config, &settings.to_string());
     Ok(Connected {
         cluster_id: database.cluster_id(),
         logs: [database.log(), database.log()],

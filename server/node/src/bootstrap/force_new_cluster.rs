@@ -80,7 +80,8 @@ impl Address {
 }
 
 /// Acts on the flag, or on its absence. Returns whether a new cluster was forced. `membership` is as of
-/// `applied`, the last applied index, and `None` for a new log.
+/// `applied`, the last applied index, and `None` for a new log. An engine that `is_durable` can keep a
+/// [bump](super::forced_bump).
 ///
 /// # Errors
 /// When a stored refusal stands, or the log cannot be read or written.
@@ -89,6 +90,7 @@ pub(super) fn run(
     log: &mut Log,
     applied: u64,
     membership: Option<Membership>,
+    is_durable: bool,
     forcing: &Forcing<'_>,
 ) -> Result<bool, FatalError> {
     let snap_dir = &options.data_dir.join("member/snap");
@@ -137,6 +139,9 @@ pub(super) fn run(
     // A new log is not rewritten, so it keeps all of its initial members. The startup still counts as forced,
     // and the same flag at the next startup counts as repeated.
     if let (Start::Forced, Some(membership)) = (start, membership) {
+        if is_durable && flag.is_some_and(|flag| boot::may_lack_writes(&facts, flag)) {
+            Marker::BumpPending.store(snap_dir, "")?;
+        }
         rewrite(log, pending_change, &membership)?;
     }
     // The forced startup is recorded only after the log is rewritten. If the process dies in between, the

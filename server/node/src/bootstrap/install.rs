@@ -16,7 +16,7 @@
 
 use crate::{DataError, FatalError};
 use oxetcd_consensus::RestoredLog;
-use oxetcd_datadir::{Database, DatadirError, EngineDir, OldExport, Opened};
+use oxetcd_datadir::{Database, DatadirError, EngineDir, OldExport, Opened, checksum_file};
 use oxetcd_machine::meta::{self, Applied, Notes};
 use oxetcd_mvcc::internal::IndexBuilder;
 use oxetcd_storage::{Batch, Buffer, Durability, Engine, Table};
@@ -124,6 +124,7 @@ fn open_in_place(home: &EngineDir, path: &Path) -> Result<State, FatalError> {
     let is_foreign = path.exists() && !Database::is_ours(path);
     let state = State::from(home.open_latest()?);
     if is_foreign {
+        void_checksum(home)?;
         // The mark need not be durable. The file stays unsigned until our first commit, so a crash before
         // that commit leads here again. Startup rebuilds the stale records, and deletes the mark, before it
         // commits.
@@ -199,6 +200,12 @@ fn import_from(home: &EngineDir, path: &Path, index: u64) -> Result<Option<Opene
     Ok(Some(installed))
 }
 
+/// Voids the checksum of the records, before those of another writer take their place.
+fn void_checksum(home: &EngineDir) -> Result<(), DataError> {
+    let dir = home.snap_dir();
+    checksum_file::remove(dir).map_err(|source| DataError::CleanUp { dir: dir.to_owned(), source })
+}
+
 /// Who wrote a database file last.
 #[derive(PartialEq, Eq)]
 enum LastWriter {
@@ -223,6 +230,7 @@ fn install(
     let mut batch = Batch::new();
     notes.put_into(&mut batch);
     if last_writer == LastWriter::Other {
+        void_checksum(home)?;
         batch.put(Table::Meta, meta::V2_STALE, "");
     }
     let commit_notes =

@@ -14,8 +14,10 @@
 
 pub(crate) mod datastore;
 pub(crate) mod dry_run;
+pub(crate) mod earlier_data;
 mod export_pace;
 mod force_new_cluster;
+mod forced_bump;
 mod held_dir;
 pub(crate) mod install;
 mod leftovers;
@@ -30,6 +32,5 @@ mod stop_export;
 pub(crate) use force_new_cluster::{Address, Forcing, Ids};
 pub(crate) use held_dir::HeldDir;
 use metered_disk::{DiskTimes, MeteredDisk};
-pub(crate) use open::boot;
-pub(crate) use open::{BootOptions, Booted, Joining};
+pub(crate) use open::{BootOptions, Booted, Joining, boot, is_small_store};
 pub(crate) use stop_export::StopExport;

@@ -17,10 +17,12 @@
 //! 5. It establishes the membership, and builds the state machine and the raft node.
 //! 6. It removes the files that the start has replaced. A failure before this step removes the new
 //!    generations instead.
+//! 7. After a forced start that may have lost writes, it bumps the revision, and begins again.
 
 use super::{
     DiskTimes, HeldDir, MeteredDisk, StopExport,
     force_new_cluster::{self, Forcing},
+    forced_bump::ForcedData,
     install, leftovers,
     log::{Log, create, exists, reopen},
     markers,
@@ -33,13 +35,15 @@ use oxetcd_consensus::{
     Disk, Node, NodeConfig, OsDisk, SnapStore, Wal, WalOptions, internal::WalEntries, replica::Start,
 };
 use oxetcd_datadir::{
-    DatadirError, EngineDir, EngineOptions, Finding, index_cache::IndexCache, members::Established,
+    DatadirError, EngineDir, EngineOptions, Finding, Marker, checksum_file, index_cache::IndexCache,
+    members::Established,
 };
 use oxetcd_lease::LeaseConfig;
+use oxetcd_limits::Limit;
 use oxetcd_machine::{Failure, Machine, Member, meta};
 use oxetcd_metrics::Metrics;
 use oxetcd_mvcc::Compaction;
-use oxetcd_storage::{Buffer, EngineFactory, Error};
+use oxetcd_storage::{Buffer, EngineFactory, Error, Size};
 use std::{
     path::{Path, PathBuf},
     sync::Arc,
@@ -105,6 +109,8 @@ pub(crate) struct Booted {
     pub(crate) start: Start,
     /// Whether `--force-new-cluster` was given, and not ignored.
     pub(crate) is_forced: bool,
+    /// Whether the log still begins with the snapshot of a restore.
+    pub(crate) is_restored: bool,
     /// Peers to connect to before the log names them.
     pub(crate) remotes: Vec<Member>,
     pub(crate) node: Node,
@@ -136,6 +142,15 @@ pub(crate) struct OpenedSnapshots {
     pub(crate) is_outdated: bool,
 }
 
+/// A store up to this size is read in about a second even from a slow disk, so no check is put off or left
+/// out for its cost.
+const SMALL_STORE_BYTES: u64 = 128 << 20;
+
+/// Whether a store is so small that reading all of it costs little.
+pub(crate) fn is_small_store(size: Size) -> bool {
+    size.in_use_bytes <= Limit::SmallStoreBytes.cap(SMALL_STORE_BYTES)
+}
+
 /// The newest storage version that this release reads.
 const NEWEST_STORAGE_VERSION: (u64, u64) = (3, 7);
 
@@ -156,6 +171,24 @@ pub(crate) fn boot(
     options: &BootOptions,
     cache_limit_bytes: usize,
     forcing: &Forcing<'_>,
+) -> Result<Booted, FatalError> {
+    let booted = open(options, cache_limit_bytes, Some(forcing))?;
+    let snap_dir = options.data_dir.join("member/snap");
+    if !Marker::BumpPending.exists(&snap_dir) {
+        return Ok(booted);
+    }
+    let Booted { is_forced, member_id, node, wal, machine, compaction, snapshots, .. } = booted;
+    let data = ForcedData { member_id, committed: node.commit(), machine, compaction };
+    data.bump(wal.writer, wal.entries, &snapshots.store, options.cluster.max_learners)?;
+    Marker::BumpPending.clear(&snap_dir).map_err(|source| DataError::CleanUp { dir: snap_dir, source })?;
+    Ok(Booted { is_forced, ..open(options, cache_limit_bytes, None)? })
+}
+
+/// Without `forcing`, neither `--force-new-cluster` nor a stored refusal is looked at.
+fn open(
+    options: &BootOptions,
+    cache_limit_bytes: usize,
+    forcing: Option<&Forcing<'_>>,
 ) -> Result<Booted, FatalError> {
     let (snap_dir, wal_dir) = prepare_dirs(options)?;
     let (disk, snap_disk) = disks(&options.metrics);
@@ -204,12 +237,19 @@ pub(crate) fn boot(
     forget_missing(&snap_dir, applied > 0 || has_wal && home.is_volatile(), has_wal)?;
     let (established, machine, compaction) =
         load(state.buffer, &mut index_cache, &mut log, options).map_err(unreadable)?;
+    if !home.is_volatile() {
+        keep_checksum(&machine, &snap_dir, log.member_id)?;
+    }
     defragment_if_worth_it(machine.buffer(), options.defrag_threshold_mb)?;
     // This runs at every startup, because it also enforces the stored refusals. It may rewrite the end of the
     // WAL, so it comes before the raft node reads the log.
     let membership = has_wal.then_some(established.membership);
-    let is_forced = force_new_cluster::run(options, &mut log, applied, membership, forcing)?;
+    let is_forced = forcing.map_or(Ok(false), |forcing| {
+        force_new_cluster::run(options, &mut log, applied, membership, !home.is_volatile(), forcing)
+    })?;
     let snapshot_index = log.restored.snapshot_index;
+    // A running cluster takes its snapshots in later terms, because its first election begins term 2.
+    let is_restored = snapshot_index > 0 && log.restored.snapshot_term == 1;
     let node =
         Node::on_wal(&node_config(options, log.member_id, applied), log.restored, log.entries.clone())?;
     // The data have passed every check, so the files that they replace are no longer needed. A new generation
@@ -232,6 +272,7 @@ pub(crate) fn boot(
         cluster_id: log.cluster_id,
         start: start_kind(options, has_wal),
         is_forced,
+        is_restored,
         remotes: options.joining.as_ref().map(|joining| joining.members.clone()).unwrap_or_default(),
         node,
         wal: OpenedWal { writer: log.wal, entries: log.entries, dir: wal_dir },
@@ -304,12 +345,25 @@ fn load(
     Ok((established, machine, compaction))
 }
 
+/// Starts keeping the checksum of the records. A small store is verified at once, and a large one while it
+/// serves.
+fn keep_checksum(machine: &Machine, snap_dir: &Path, id: u64) -> Result<(), FatalError> {
+    let is_large = !is_small_store(machine.buffer().size()?);
+    checksum_file::keep(machine.store(), snap_dir)
+        .and_then(|()| if is_large { Ok(()) } else { checksum_file::verify_at_open(machine.buffer()) })
+        .map_err(|error| match error {
+            Error::Corrupt(_) => DataError::Damaged { id, message: error.to_string() }.into(),
+            error => error.into(),
+        })
+}
+
 /// Removes the stored refusals that concern a database or a WAL that no longer exists. A *refusal* is a
 /// marker file that keeps a member with lost or wrong data from starting; it must not outlive those data.
 fn forget_missing(snap_dir: &Path, has_records: bool, has_wal: bool) -> Result<(), FatalError> {
     if !has_records {
         let cannot_clear = |source| DataError::CleanUp { dir: snap_dir.to_owned(), source };
         Finding::CacheMismatch.clear(snap_dir).map_err(cannot_clear)?;
+        Finding::ChecksumMismatch.clear(snap_dir).map_err(cannot_clear)?;
     }
     markers::update(snap_dir, |stored| oxetcd_gate::boot::forget_missing(stored, has_records, has_wal))
 }

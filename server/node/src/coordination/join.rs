@@ -9,11 +9,12 @@
 
 use super::{
     lists::{Described, PeerList, Verdict, ask_for_lists, has_served, judge, log_mismatch},
+    origin,
     versions::{check_versions, refuse_older},
 };
 use crate::{
     FatalError, MembershipError,
-    bootstrap::{Joining, dry_run::DryRun, markers},
+    bootstrap::{Joining, dry_run::DryRun, earlier_data, markers},
     peer::PeerClient,
 };
 use oxetcd_config::{ClusterState, Config, DnsRetry, Url};
@@ -42,11 +43,18 @@ pub(crate) async fn prepare(config: &Config, client: &PeerClient) -> Result<Opti
         // etcd can still start on it after a refusal.
         let dry_run = DryRun::of(config);
         let members = tokio::task::spawn_blocking(move || dry_run.refuse_early()).await??.unwrap_or_default();
-        return refuse_older(client, &members).await.map(|()| None);
+        refuse_older(client, &members).await?;
+        // The members of a restored snapshot have published no URLs, and etcd has not run on their log.
+        if members.iter().any(|member| !member.client_urls.is_empty()) {
+            origin::note(config, true)?;
+        }
+        return Ok(None);
     }
     match config.cluster.state {
         ClusterState::Existing => join(config, client).await.map(Some),
-        ClusterState::New => bootstrap(config, client).await.map(|()| None),
+        ClusterState::New => {
+            bootstrap(config, client).await.and_then(|()| origin::note(config, false)).map(|()| None)
+        }
     }
 }
 
@@ -71,6 +79,7 @@ async fn join(config: &Config, client: &PeerClient) -> Result<Joining, FatalErro
     if members.iter().filter(|member| member.is_learner).count() > config.cluster.max_learners {
         return Err(MembershipError::TooManyLearners.into());
     }
+    origin::inherit(config, client, &members, member_id).await?;
     Ok(Joining { member_id, cluster_id, members, is_initial_member: false })
 }
 
@@ -129,16 +138,31 @@ async fn initial_members(config: &Config) -> Result<Vec<(String, Vec<Url>)>, Fat
     }
 }
 
-/// For an initial member of a new cluster: checks that its id has never served clients.
+/// For an initial member of a new cluster: checks that its id has never served clients, and that the cluster
+/// has had no data.
 async fn bootstrap(config: &Config, client: &PeerClient) -> Result<(), FatalError> {
     let name = &config.member.name;
     let initial = initial_members(config).await?;
-    let mine = initial.iter().find(|(member, _)| member == name).map(|(_, urls)| urls).into_iter().flatten();
-    let mine: Vec<String> = mine.map(ToString::to_string).collect();
-    let id = oxetcd_datadir::member_id(&mine, &config.cluster.token);
+    let id_at = |urls: &[Url]| {
+        oxetcd_datadir::member_id(
+            &Vec::from_iter(urls.iter().map(ToString::to_string)),
+            &config.cluster.token,
+        )
+    };
+    let id = id_at(initial.iter().find(|(member, _)| member == name).map_or(&[], |(_, urls)| urls));
+    let cluster_id = oxetcd_datadir::cluster_id(&Vec::from_iter(initial.iter().map(|(_, urls)| id_at(urls))));
     // Peers may be starting too, with no list or no listener yet, so the timeout is short.
     let others = other_urls(&initial, name);
-    let lists = ask_for_lists(client, &others, config.raft.election_timeout() / 2).await;
+    let mut lists = ask_for_lists(client, &others, config.raft.election_timeout() / 2).await;
+    if lists.is_empty()
+        && let Some(evidence) = earlier_data::find(config, |archived| archived == cluster_id).await
+    {
+        // If the peers run the cluster and were only slow, the archived data are theirs.
+        lists = ask_for_lists(client, &others, LIST_TIMEOUT).await;
+        if lists.is_empty() {
+            return Err(MembershipError::EmptyBesideData(evidence).into());
+        }
+    }
     let member_dir = config.member.data_dir.join("member");
     let snap_dir = member_dir.join("snap");
     let memory = match lists.is_empty() && !others.is_empty() {

@@ -9,6 +9,7 @@ pub(crate) mod join;
 pub(crate) mod lenient_peers;
 pub(crate) mod lists;
 pub(crate) mod membership;
+pub(crate) mod origin;
 pub(crate) mod publish;
 pub(crate) mod quorum;
 mod transfer;

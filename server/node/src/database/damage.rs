@@ -13,16 +13,39 @@
 //! rows.
 
 use super::Database;
-use crate::{DataError, Error, FatalError, advice::overrule, bootstrap::markers, tasks::Shutdown};
-use oxetcd_datadir::{Finding, index_cache::IndexCache};
+use crate::{
+    DataError, Error, FatalError, advice::overrule, bootstrap::markers, overload::background, tasks::Shutdown,
+};
+use oxetcd_datadir::{Finding, checksum_file, index_cache::IndexCache};
 use oxetcd_gate::{Refusal, Subject};
 use oxetcd_machine::Failure;
 use oxetcd_mvcc::Error as StoreError;
 use oxetcd_storage::Error as EngineError;
 use rustix::io::Errno;
-use std::{fmt::Display, io};
+use std::{fmt::Display, io, sync::Arc};
 
 impl Database {
+    /// Verifies or rebuilds the checksum of the records at low priority, unless that was done since they were
+    /// opened. Stops the member if they are damaged.
+    pub(crate) fn verify_in_background(self: &Arc<Self>) {
+        let buffer = self.machine().buffer().clone();
+        if buffer.checksum().is_none_or(|checksum| checksum.is_verified()) {
+            return;
+        }
+        let database = self.clone();
+        let verify = move || {
+            let _reader = database.long_reader();
+            let is_replaced = || !Arc::ptr_eq(database.machine().buffer(), &buffer);
+            match checksum_file::verify(&buffer, &|| database.shutdown.is_over() || is_replaced()) {
+                Err(error) if !is_replaced() => database.check_read(&error.into()),
+                _ => {}
+            }
+        };
+        if let Err(error) = background::with_low_priority("checksum", verify) {
+            tracing::warn!(%error, "the records are not verified before the next backup or periodic check");
+        }
+    }
+
     /// Converts the error of a failed read. Stops the member if its database is damaged.
     pub(crate) fn read_failed(&self, error: StoreError) -> Error {
         if matches!(error, StoreError::Corrupt(_)) && !self.has_own_records() {
@@ -80,6 +103,10 @@ impl Database {
         if let Err(error) = dir.check().and_then(|()| finding.store(dir.path())) {
             tracing::error!(%error, "cannot store that the data are corrupt; do not start this member on them again");
             return None;
+        }
+        if finding == Finding::CacheMismatch {
+            // The checksum would find the same damage again, after the operator has accepted it.
+            let _ = checksum_file::remove(dir.path());
         }
         let advice = overrule(finding, dir.path());
         tracing::error!("this member's data have failed a check. {advice}");

@@ -12,10 +12,13 @@ mod view;
 pub(crate) use damage::{is_store_damage, is_unavailable};
 pub(crate) use view::OpenView;
 
-use crate::{Error, bootstrap::HeldDir, tasks::Shutdown};
+use crate::{
+    Error,
+    bootstrap::{HeldDir, is_small_store},
+    tasks::Shutdown,
+};
 use arc_swap::{ArcSwap, Guard};
 use futures::{FutureExt, future::BoxFuture};
-use oxetcd_limits::Limit;
 use oxetcd_machine::Machine;
 use oxetcd_metrics::Metrics;
 use oxetcd_storage::Size;
@@ -29,10 +32,6 @@ use std::{
     },
 };
 use tokio::sync::watch;
-
-/// A store up to this size is read in about a second even from a slow disk, so no check is put off or left
-/// out for its cost.
-const SMALL_STORE_BYTES: u64 = 128 << 20;
 
 /// The state machine and the files that store it.
 pub(crate) struct Database {
@@ -177,7 +176,7 @@ impl Database {
 
     /// Whether the store is so small that reading all of it costs little.
     pub(crate) fn has_small_store(&self) -> bool {
-        self.size().in_use_bytes <= Limit::SmallStoreBytes.cap(SMALL_STORE_BYTES)
+        is_small_store(self.size())
     }
 
     /// Times the commit loop's current commit.

@@ -7,7 +7,10 @@ use super::{Database, damage};
 use crate::tasks::Shutdown;
 use oxetcd_datadir::Export;
 use oxetcd_metrics::Metrics;
-use oxetcd_storage::{Buffer, Checkpoint, Table, Visit, internal::FileCopy};
+use oxetcd_storage::{
+    Buffer, Checkpoint, Table, Visit,
+    internal::{FileCopy, checksum::RecordSum},
+};
 use prometheus::{Histogram, IntGauge};
 use std::{io, ops::Deref, sync::Arc, time::Instant};
 
@@ -119,7 +122,11 @@ impl FileCopy for GuardedCopy<'_> {
         self.copy.bytes()
     }
 
-    fn write(&self, out: &mut dyn io::Write) -> oxetcd_storage::Result<io::Result<()>> {
-        self.copy.write(out).inspect_err(|error| self.guard.check(error))
+    fn write(
+        &self,
+        out: &mut dyn io::Write,
+        check: &mut dyn FnMut(RecordSum) -> oxetcd_storage::Result<()>,
+    ) -> oxetcd_storage::Result<io::Result<()>> {
+        self.copy.write(out, check).inspect_err(|error| self.guard.check(error))
     }
 }

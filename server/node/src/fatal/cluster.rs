@@ -93,6 +93,40 @@ pub enum MembershipError {
          --initial-cluster. If this member is meant to serve alone, start it once with --force-new-cluster"
     )]
     NamelessRestore { named: usize },
+    #[error(
+        "refusing to bootstrap an empty cluster: {0}. If the cluster is meant to be empty, start it once with \
+         --force-new-cluster"
+    )]
+    EmptyBesideData(EarlierData),
+    #[error(
+        "{diverged}. This member's log begins with a restore {}. All members of a restored cluster need the same \
+         snapshot and the same --bump-revision, whose default differs between etcd's etcdutl and oxetcd's. If one \
+         had another, restore it again",
+        bumped_to.map_or("that did not bump the revision".to_owned(), |to| format!("that bumped the revision to {to}"))
+    )]
+    RestoredDifferently { diverged: Box<MembershipError>, bumped_to: Option<i64> },
+}
+
+/// The evidence that a cluster which is about to be bootstrapped has had data.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+#[allow(missing_docs, reason = "each message explains its variant and fields")]
+pub enum EarlierData {
+    #[error(
+        "the archive holds this cluster's data. If other members still run, check the way to them. Otherwise restore \
+         it with `etcdutl archive restore`, as in docs/archive.md"
+    )]
+    Archive,
+    #[error(
+        "this member has served a cluster from the database {datastore} before. Check --datastore-endpoint, or wait \
+         until the schema is restored"
+    )]
+    Served { datastore: String },
+    #[error(
+        "the database holds keys in kine's table, which the cluster would not see. Migrate them as described under \
+         \"From kine\" in docs/postgres.md"
+    )]
+    Kine,
 }
 
 /// How a member lost entries that it had acknowledged.

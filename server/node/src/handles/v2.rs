@@ -2,8 +2,8 @@
 
 use super::v2_readers;
 use crate::{
-    Error, authn::Logins, clock::unix_nanos, cluster_view::ClusterView, database::Database,
-    log_client::LogClient, overload::background, space::quota,
+    Error, authn::Logins, clock::unix_nanos, cluster_view::ClusterView, coordination::origin::FirstV2Write,
+    database::Database, log_client::LogClient, overload::background, space::quota,
 };
 use oxetcd_api::{etcdserverpb::Request, internal::limits};
 use oxetcd_machine::Response;
@@ -25,26 +25,33 @@ pub struct V2<'a> {
     pub(crate) log: &'a LogClient,
     pub(crate) logins: &'a Logins,
     pub(crate) metrics: &'a Metrics,
+    pub(crate) first_write: FirstV2Write,
 }
 
 impl V2<'_> {
+    /// Whether this member's cluster was migrated from etcd.
+    pub fn is_from_etcd(self) -> bool {
+        self.first_write.is_from_etcd
+    }
+
     /// Reads a node from this member's state.
     pub fn get(self, path: &str, recursive: bool) -> Result<Event, V2Error> {
         self.database.machine().v2().lock().get(path, recursive, unix_nanos())
     }
 
     /// As [`V2::get`], and converts the result with `encode`. For a large response both run on a background
-    /// thread.
+    /// thread. With `lists_hidden`, the result includes the names that begin with an underscore.
     pub async fn get_encoded<T: Send + 'static>(
         self,
         path: &str,
         recursive: bool,
+        lists_hidden: bool,
         encode: impl FnOnce(Event) -> T + Send + 'static,
     ) -> Result<T, Error> {
         let machine = Arc::clone(&self.database.machine());
         // The wait is bounded, because a large write may hold the lock.
         let small = machine.v2().try_lock_for(MAX_LOCK_WAIT).and_then(|mut tree| {
-            (!tree.get_exceeds(path, recursive, INLINE_BYTES))
+            (!lists_hidden && !tree.get_exceeds(path, recursive, INLINE_BYTES))
                 .then(|| tree.get(path, recursive, unix_nanos()))
         });
         let path = path.to_owned();
@@ -53,7 +60,8 @@ impl V2<'_> {
             None => {
                 background::run(move || {
                     let subtree = machine.v2().lock().begin_get(&path);
-                    subtree?.get(recursive, unix_nanos()).map(encode)
+                    let subtree = if lists_hidden { subtree?.with_hidden() } else { subtree? };
+                    subtree.get(recursive, unix_nanos()).map(encode)
                 })
                 .await
             }
@@ -79,6 +87,9 @@ impl V2<'_> {
             quota::check(self.database, self.log, self.metrics, 2 * added_bytes).await?;
         }
         let is_first = self.check_first_write(&request).await?;
+        if is_first && self.first_write.is_from_etcd && !self.first_write.is_requested {
+            return Err(Error::V2NotEnabled);
+        }
         let proposal = self.log.submit_v2(request, None)?;
         // The warning does not wait for the response, because the entry may commit even if the client
         // disconnects or the request times out.

@@ -32,11 +32,17 @@ use std::time::Duration;
 impl Integrity {
     /// The error with which the member exits.
     pub(crate) fn error(&self, stop: Stop) -> FatalError {
-        match stop {
+        let error = match stop {
             Stop::NoMajority => MembershipError::Diverged { id: self.id(), evidence: Divergence::NoMajority },
             Stop::Refused(refusal) => markers::error(self.id(), refusal),
+        };
+        if matches!(error, MembershipError::Diverged { .. })
+            && self.gate.as_ref().is_some_and(|gate| gate.is_restored)
+        {
+            let bumped_to = self.database.machine().store().bump_revision();
+            return MembershipError::RestoredDifferently { diverged: Box::new(error), bumped_to }.into();
         }
-        .into()
+        error.into()
     }
 }
 

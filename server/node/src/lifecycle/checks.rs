@@ -81,7 +81,7 @@ pub fn check_datastore(config: &Config, is_online: bool) -> Result<Vec<&'static 
     // On a thread of its own, because the caller may be inside a runtime.
     on_own_thread(move || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        Ok(runtime.block_on(crate::bootstrap::datastore::check(&config, is_online))?)
+        runtime.block_on(crate::bootstrap::datastore::check(&config, is_online))
     })?
 }
 

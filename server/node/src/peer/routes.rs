@@ -14,6 +14,8 @@ pub const PROMOTABLE: &str = "/members/promotable/";
 pub const ID_NOT_FOUND: &str = "membership: ID not found";
 /// Succeeds on members that can apply v2 log entries. etcd does not have this route.
 pub const V2_SUPPORTED: &str = "/v2/spoken";
+/// The answer to that of a member whose cluster was migrated from etcd.
+pub const V2_FROM_ETCD: &str = "from-etcd";
 /// Returns a process's autopilot report. A POST of peer URLs asks for theirs to be fetched. etcd does not
 /// have this route.
 pub const AUTOPILOT: &str = "/autopilot";

@@ -12,6 +12,7 @@ use crate::{
     autopilot::Autopilot,
     clock::Clock,
     cluster_view::ClusterView,
+    coordination::origin::FirstV2Write,
     database::Database,
     handles::{ReadPath, WritePath},
     health::Health,
@@ -50,6 +51,7 @@ pub(crate) struct Components {
     pub(crate) writes: WritePath,
     /// The watch hub, which its threads own. New watch streams fail once those have ended.
     pub(crate) hub: Weak<Hub>,
+    pub(crate) first_v2_write: FirstV2Write,
 }
 
 impl Components {
@@ -132,6 +134,7 @@ impl Components {
         let authorizer =
             Arc::new(Authorizer::new(logins, clock, database.clone(), log.clone(), redirection.clone()));
         Ok(Components {
+            first_v2_write: FirstV2Write::of(config),
             leases: Arc::new(LeaseManager::new(
                 config,
                 clock,

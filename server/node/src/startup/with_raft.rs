@@ -49,7 +49,7 @@ pub(crate) fn run(
     let (inbox, inputs) = Inbox::new();
     let snap_dir = booted.stop_export.snap_dir.clone();
     let stored = markers::read(snap_dir.path());
-    let (gate, senders) = PeerGate::new(config, inbox.clone(), stored.refusal_of_data());
+    let (gate, senders) = PeerGate::new(config, inbox.clone(), stored.refusal_of_data(), booted.is_restored);
     let host_gate = Some(gate.clone());
     listen_if_alone(config, &mut booted)?;
     let schedule = Snapshots {

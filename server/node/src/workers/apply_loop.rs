@@ -171,6 +171,7 @@ impl ApplyLoop {
         oxetcd_failpoints::hit("applyAfterOpenSnapshot");
         let machine = self.database.owned_machine();
         self.database.measure();
+        self.database.verify_in_background();
         // The old state's compactions are abandoned, so the clients that wait for them are released here. If
         // the snapshot has an unfinished compaction, the compaction loop releases them when it has finished.
         if compaction.is_none() {

@@ -40,8 +40,9 @@ impl IndexCaching {
         tasks: &Tasks,
         mut cache: IndexCache,
     ) -> io::Result<Option<Self>> {
-        if let Some(check) = cache.take_check() {
-            check_in_background(database.clone(), tasks, check)?;
+        match cache.take_check() {
+            Some(check) => check_in_background(database.clone(), tasks, check)?,
+            None => database.verify_in_background(),
         }
         let is_supported = database.machine().buffer().engine().resumable().is_some();
         Ok(is_supported.then(|| IndexCaching {

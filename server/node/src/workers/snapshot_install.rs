@@ -20,7 +20,7 @@ use crate::{
     log::Snapshot,
 };
 use oxetcd_consensus::raftpb::SnapshotMetadata;
-use oxetcd_datadir::EngineDir;
+use oxetcd_datadir::{EngineDir, checksum_file};
 use oxetcd_lease::LeaseConfig;
 use oxetcd_machine::Machine;
 use oxetcd_mvcc::{Compaction, internal::IndexBuilder};
@@ -75,6 +75,9 @@ impl SnapshotInstall {
         let (machine, compaction) =
             Machine::open(buffer, self.leases, |buffer, leased| keys.open(buffer, leased))?;
         machine.store().set_part_bytes(self.part_bytes);
+        if !self.home.is_volatile() {
+            checksum_file::keep(machine.store(), self.home.snap_dir())?;
+        }
         let old = database.replace_machine(machine);
         // The role is cached from the member list, which has just been replaced.
         cluster.update_role();

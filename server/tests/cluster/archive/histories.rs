@@ -2,8 +2,46 @@
 
 use super::{AGE, Archive, FAILURES, metric, put, stop, until};
 use crate::cluster::harness::{ask, cluster::copy_dir, recovery::etcdutl};
-use oxetcd_testkit::server_program;
+use oxetcd_testkit::{Server, beside, server_program};
 use std::{fs, process::Command};
+
+const FORCE: &str = "--force-new-cluster";
+
+#[tokio::test]
+async fn a_member_without_its_disk_waits_for_a_restore_above_all_archived_revisions() {
+    let archive = Archive::new();
+    let restore = |target: &[&str], name: &str| {
+        archive.restore(target).expect("restored");
+        let file = archive.path("restored.db").display().to_string();
+        // The members of a larger cluster cannot use the clock.
+        let members = "--initial-cluster=default=http://localhost:2380,other=http://localhost:2381";
+        etcdutl(server_program(), &["snapshot", "restore", &file, members], &archive.path(name));
+        let status = ["snapshot", "status", "-w", "json"];
+        let db = archive.path(name).join("member/snap/db");
+        let output = Command::new(beside("oxetcd-cli", "etcdutl")).args(status).arg(db).output().unwrap();
+        serde_json::from_slice::<serde_json::Value>(&output.stdout).unwrap()["revision"].as_i64().unwrap()
+    };
+    let server = archive.start("data", &[]);
+    put(&server.url(), "first").await;
+    stop(server);
+    let mut command = Server::command(&archive.path("new-disk"), &[]);
+    command.args(archive.flags(&[]));
+    let said = Server::launch(command).err().expect("it serves an empty store").output;
+    assert!(said.contains("the archive holds this cluster's data") && said.contains(FORCE), "{said}");
+
+    assert_eq!(archive.value(&[]).as_deref(), Ok("first"));
+    let file = archive.path("restored.db").display().to_string();
+    etcdutl(server_program(), &["snapshot", "restore", &file], &archive.path("new-disk"));
+    let server = archive.start("new-disk", &[]);
+    let seen = put(&server.url(), "second").await;
+    stop(server);
+    assert_eq!(archive.value(&[]).as_deref(), Ok("second"));
+    assert!(restore(&["--to-revision=2"], "earlier") > seen);
+    assert!(archive.value(&["--to-time=2999-01-01T00:00:00Z"]).unwrap_err().contains("in the future"));
+
+    archive.set_available(false);
+    stop(archive.start("beside-an-outage", &[]));
+}
 
 #[tokio::test]
 #[ignore = "full tier"]
@@ -24,14 +62,18 @@ async fn diverged_clusters_get_separate_histories() {
 
     archive.restore(&["--to-revision=3"]).expect("restored");
     let file = archive.path("restored.db").display().to_string();
-    etcdutl(server_program(), &["snapshot", "restore", &file], &archive.path("restored"));
+    etcdutl(
+        server_program(),
+        &["snapshot", "restore", &file, "--bump-revision=0"],
+        &archive.path("restored"),
+    );
     let restored = live("restored", &[], &["b4"]).await;
     assert_eq!(archive.value(&["--to-revision=3"]).as_deref(), Ok("a3"));
     assert!(archive.value(&["--to-revision=4"]).unwrap_err().contains("choose one with --history"));
     let rolled_back = live("rolled-back", &[], &["c4"]).await;
-    let stranger = live("stranger", &[], &["d2", "d3", "d4"]).await;
-    assert_eq!(archive.value(&[]).as_deref(), Ok("d4"));
-    let forced = live("data", &["--force-new-cluster"], &["e6"]).await;
+    let stranger = live("stranger", &[FORCE], &["d2", "d3", "d4"]).await;
+    assert!(archive.value(&[]).unwrap_err().contains("began empty or below revision"));
+    let forced = live("data", &[FORCE], &["e6"]).await;
 
     assert_eq!(archive.spans(), [[(1, 5)], [(3, 4)], [(3, 4)], [(1, 4)], [(5, 6)]]);
     for (history, value) in
@@ -49,7 +91,7 @@ async fn diverged_clusters_get_separate_histories() {
 async fn time_between_histories_needs_history_flag() {
     let archive = Archive::new();
     let live = async |name: &str| {
-        let server = archive.start(name, &[]);
+        let server = archive.start(name, &[FORCE]);
         put(&server.url(), name).await;
         stop(server);
         (archive.histories().pop().expect("a history").0, format!("--to-time={}", jiff::Timestamp::now()))

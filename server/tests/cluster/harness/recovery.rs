@@ -36,7 +36,8 @@ impl Member {
         self.restore(file, &self.initial.0, &[]);
     }
 
-    fn restore(&self, file: &Path, initial_cluster: &str, options: &[&str]) {
+    /// Restores `file` into its data dir, with these `options` of `etcdutl`.
+    pub(crate) fn restore(&self, file: &Path, initial_cluster: &str, options: &[&str]) {
         let file = file.to_string_lossy();
         let url = format!("--initial-advertise-peer-urls={}", self.peer_url());
         let restore =

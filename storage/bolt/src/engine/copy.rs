@@ -23,7 +23,10 @@ use crate::{
     reader::bucket_root,
     walk::Root,
 };
-use oxetcd_storage::{Table, internal::FileCopy};
+use oxetcd_storage::{
+    Table,
+    internal::{FileCopy, checksum::RecordSum},
+};
 use std::{
     io::{self, BufWriter, Write},
     ops::ControlFlow,
@@ -35,6 +38,8 @@ static ZEROS: [u8; 4096] = [0; 4096];
 /// Length of a page id: the first field of a page and of a bucket's entry, and the last of a branch's
 /// element.
 const ID_BYTES: usize = 8;
+
+type Check<'a> = dyn FnMut(RecordSum) -> oxetcd_storage::Result<()> + 'a;
 
 /// A planned copy of one commit.
 pub(super) struct PageCopy<'a> {
@@ -77,15 +82,16 @@ impl FileCopy for PageCopy<'_> {
         self.meta.high_water * self.meta.page_bytes
     }
 
-    fn write(&self, out: &mut dyn Write) -> oxetcd_storage::Result<io::Result<()>> {
+    fn write(&self, out: &mut dyn Write, check: &mut Check<'_>) -> oxetcd_storage::Result<io::Result<()>> {
         let mut out = Output { out: BufWriter::with_capacity(WRITE_BYTES, out), position: 0 };
-        let written = self.write_pages(&mut out);
+        let written = self.write_pages(&mut out, check);
         // Discard the buffer. Dropping the writer would flush it, and wait again for a receiver that has just
         // timed out.
         drop(out.out.into_parts());
         match written {
             Ok(()) => Ok(Ok(())),
             Err(Failure::Output(error)) => Ok(Err(error)),
+            Err(Failure::Check(error)) => Err(error),
             Err(Failure::Source(error)) => Err(failed(error)),
         }
     }
@@ -94,6 +100,7 @@ impl FileCopy for PageCopy<'_> {
 /// Which side of a copy has failed. Only the source's errors say something about the database.
 enum Failure {
     Source(Error),
+    Check(oxetcd_storage::Error),
     Output(io::Error),
 }
 
@@ -104,7 +111,7 @@ impl From<Error> for Failure {
 }
 
 impl PageCopy<'_> {
-    fn write_pages(&self, out: &mut Output<'_>) -> Result<(), Failure> {
+    fn write_pages(&self, out: &mut Output<'_>, check: &mut Check<'_>) -> Result<(), Failure> {
         let mut metas = Vec::new();
         self.meta.encode_for_copy(&mut metas);
         out.write_at(0, &metas)?;
@@ -121,7 +128,13 @@ impl PageCopy<'_> {
             }
             Ok(next_id - length)
         };
+        let mut sum = RecordSum::default();
+        let mut add_records = |leaf: &Page| {
+            (0..leaf.count()).map(|at| leaf.record(at)).for_each(|(key, record)| sum.add(key, record));
+        };
+        self.sweep.inline_leaf.iter().for_each(&mut add_records);
         let mut copy_leaf = |page: &Page| {
+            add_records(page);
             let id = allocate(page.id(), run_pages(page))?;
             self.write_page(out, id, page.as_bytes())
         };
@@ -136,6 +149,7 @@ impl PageCopy<'_> {
         if let ControlFlow::Break(failure) = swept {
             return Err(failure);
         }
+        check(sum).map_err(Failure::Check)?;
         others.iter().try_for_each(|&(page, length)| allocate(page, length).map(drop))?;
         ids.sort_unstable();
         let ids = Ids(ids);

@@ -32,7 +32,7 @@ pub(super) struct Sweep<'a> {
     /// All other pages. The walk has checked them.
     others: Vec<u64>,
     /// The key table, if it is small enough to have no page of its own.
-    inline_leaf: Option<Page>,
+    pub(super) inline_leaf: Option<Page>,
 }
 
 impl<'a> Sweep<'a> {

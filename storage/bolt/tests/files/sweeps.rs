@@ -38,7 +38,7 @@ fn aged(path: &Path) -> Bolt {
 fn copy(view: &dyn Checkpoint) -> Result<Vec<u8>> {
     let copy = view.file_copy()?.unwrap();
     let mut file = Vec::new();
-    copy.write(&mut file)?.unwrap();
+    copy.write(&mut file, &mut |_| Ok(()))?.unwrap();
     assert_eq!(file.len() as u64, copy.bytes());
     Ok(file)
 }

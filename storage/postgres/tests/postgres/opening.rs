@@ -96,8 +96,6 @@ async fn open_errors_name_their_cause() {
     crate::log::contract(&open(&url).await).await;
 
     assert_eq!(Database::check(&settings(&url)).await.unwrap(), [""; 0]);
-    postgres.sql("CREATE TABLE kine (id bigint, name text, prev_revision bigint)");
-    assert!(Database::check(&settings(&url)).await.unwrap()[0].contains("kine's table"));
     postgres.sql("ALTER SYSTEM SET fsync = off");
     postgres.restart();
     assert!(Database::check(&settings(&url)).await.unwrap()[0].contains("fsync=off"));

@@ -54,7 +54,7 @@ static SCAN: Flag = Flag::switch(
 static SCAN_LIMIT: Flag = Flag::new(
     "scan-limit-bytes",
     Kind::Uint,
-    "0",
+    "67108864",
     "with --move, do not make etcd hash a store larger than this, unless --scan is given (0 means no limit)",
 );
 
@@ -114,7 +114,7 @@ async fn examine(invocation: &mut Invocation) -> Result<Severity, Failure> {
 /// `None` without `--move`.
 fn scans(matches: &Matches) -> Result<Option<Scans>, Failure> {
     match (matches.bool(&MOVE), matches.bool(&SCAN), matches.uint(&SCAN_LIMIT)) {
-        (false, false, 0) => Ok(None),
+        (false, false, _) if !matches.is_set(&SCAN_LIMIT) => Ok(None),
         (false, ..) => Err(bad_args("--scan and --scan-limit-bytes need --move")),
         (true, true, _) => Ok(Some(Scans::Always)),
         (true, false, 0) => Ok(Some(Scans::UpTo(u64::MAX))),

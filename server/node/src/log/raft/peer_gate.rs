@@ -15,6 +15,8 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 /// Holds back a peer's raft messages until the integrity gate has checked that peer's data.
 pub(crate) struct PeerGate {
     pub(crate) core: Gate,
+    /// See [`Booted::is_restored`](crate::bootstrap::Booted::is_restored).
+    pub(crate) is_restored: bool,
     senders: UnboundedSender<Sender>,
 }
 
@@ -24,6 +26,7 @@ impl PeerGate {
         config: &Config,
         inbox: Inbox,
         refusal: Option<Refusal>,
+        is_restored: bool,
     ) -> (Arc<Self>, UnboundedReceiver<Sender>) {
         let settings = Settings {
             is_enabled: config.features.enabled("InitialCorruptCheck"),
@@ -35,7 +38,14 @@ impl PeerGate {
             inbox.send(Input::Step(Box::new(message)));
         };
         let (senders, waiting) = unbounded_channel();
-        (Arc::new(PeerGate { core: Gate::new(settings, refusal, Box::new(deliver)), senders }), waiting)
+        (
+            Arc::new(PeerGate {
+                core: Gate::new(settings, refusal, Box::new(deliver)),
+                is_restored,
+                senders,
+            }),
+            waiting,
+        )
     }
 
     /// The gate's clock.

@@ -44,13 +44,4 @@ pub(super) fn check(cluster: &Cluster, report: &mut Report) {
     finding.note(format!(
         "To roll back, stop one member at a time cleanly, and start etcd {version} on its data."
     ));
-    if version > Release::OLDEST {
-        finding.note(
-            "A v2 write would make a rollback impossible. --enable-v2=false on all members prevents that.",
-        );
-        finding.note(
-            "A member that has the variable ETCD_ENABLE_V2 refuses that flag: set the variable to false.",
-        );
-        finding.note("A member with a configuration file ignores flags: add `enable-v2: false` to its file.");
-    }
 }

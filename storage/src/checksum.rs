@@ -1,0 +1,199 @@
+//! A running checksum of the key table, by which a member notices its own damage without a peer.
+//!
+//! The checksum is the sum of one hash for each record. So a commit updates it from its own changes, and a
+//! reader can verify it in any order. The [write buffer](crate::Buffer) updates it, which makes it work for
+//! every engine. A record is never overwritten, so only a deletion has to read anything: the deleted record.
+//!
+//! Nothing is read only to keep the checksum verified. Instead, each complete read of a checkpoint's key
+//! table, as for a backup, adds up the hashes on its way, and fails if the result differs.
+//!
+//! A checksum can be *partial*: it covers the changes since the engine was opened, but not the older records.
+//! The first complete read then supplies the rest.
+
+use crate::{Checkpoint, Error, Result, Table, Visit, engine::FileCopy};
+use parking_lot::Mutex;
+use std::{
+    io::{self, Write},
+    ops::ControlFlow,
+    sync::Arc,
+};
+use twox_hash::XxHash3_64;
+
+/// The sum of the hashes of some records.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RecordSum(pub u64);
+
+impl RecordSum {
+    /// Adds a record. An empty one, which marks a revision bump, does not count: members may differ in it.
+    pub fn add(&mut self, key: &[u8], record: &[u8]) {
+        if !record.is_empty() {
+            self.0 = self.0.wrapping_add(XxHash3_64::oneshot_with_seed(XxHash3_64::oneshot(record), key));
+        }
+    }
+
+    /// Adds `added`, and subtracts `removed`.
+    fn shift(&mut self, added: RecordSum, removed: RecordSum) {
+        self.0 = self.0.wrapping_add(added.0).wrapping_sub(removed.0);
+    }
+}
+
+/// The checksum as of one commit.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Tally {
+    /// The sum of all records.
+    pub sum: RecordSum,
+    /// Whether `sum` lacks the records from before the engine was opened.
+    pub is_partial: bool,
+    /// No record has a higher revision.
+    pub revision: i64,
+    /// The number of records that were deleted since the engine was opened.
+    pub deletions: u64,
+}
+
+/// What one commit does to the checksum.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Change {
+    pub(crate) added: RecordSum,
+    pub(crate) removed: RecordSum,
+    pub(crate) revision: i64,
+    pub(crate) deletions: u64,
+}
+
+/// Stores a checksum outside the engine.
+pub trait Keeper: Send + Sync {
+    /// Stores `tally`, which describes the engine as it is during this call.
+    fn save(&self, tally: Tally);
+
+    /// Stores that the records differ from their checksum, and returns advice for the operator.
+    fn condemn(&self) -> String;
+}
+
+struct State {
+    tally: Tally,
+    is_saved: bool,
+    is_verified: bool,
+}
+
+/// The checksum of one open engine.
+pub struct Checksum {
+    at_open: Tally,
+    state: Mutex<State>,
+    keeper: Box<dyn Keeper>,
+}
+
+impl Checksum {
+    pub(crate) fn new(tally: Tally, keeper: Box<dyn Keeper>) -> Self {
+        let state = Mutex::new(State { tally, is_saved: false, is_verified: false });
+        Checksum { at_open: tally, state, keeper }
+    }
+
+    /// The checksum before the first commit.
+    pub fn at_open(&self) -> Tally {
+        self.at_open
+    }
+
+    /// The checksum after the last commit that has returned.
+    pub fn current(&self) -> Tally {
+        self.state.lock().tally
+    }
+
+    /// Whether all records have been read since the engine was opened.
+    pub fn is_verified(&self) -> bool {
+        self.state.lock().is_verified
+    }
+
+    /// Compares `expected` with the sum that was `found` in the records of the same commit. If the checksum is
+    /// partial, completes it instead.
+    ///
+    /// # Errors
+    /// [`Error::Corrupt`] if they differ.
+    pub fn verify(&self, expected: Tally, found: RecordSum) -> Result<()> {
+        if !expected.is_partial && expected.sum != found {
+            let advice = self.keeper.condemn();
+            let cause = "its records do not match their checksum, so they have changed on disk";
+            return Err(Error::Corrupt(format!("{cause}. {advice}")));
+        }
+        let mut state = self.state.lock();
+        if state.tally.is_partial {
+            state.tally.sum.shift(found, expected.sum);
+            (state.tally.is_partial, state.is_saved) = (false, false);
+        }
+        state.is_verified = true;
+        Ok(())
+    }
+
+    pub(crate) fn apply(&self, change: Change) {
+        let mut state = self.state.lock();
+        state.tally.sum.shift(change.added, change.removed);
+        state.tally.revision = state.tally.revision.max(change.revision);
+        state.tally.deletions += change.deletions;
+        state.is_saved = false;
+    }
+
+    /// Passes a new checksum to the keeper. No commit may run meanwhile.
+    pub(crate) fn save(&self) {
+        let mut state = self.state.lock();
+        let (tally, was_saved) = (state.tally, std::mem::replace(&mut state.is_saved, true));
+        drop(state);
+        if !was_saved && !tally.is_partial {
+            self.keeper.save(tally);
+        }
+    }
+
+    /// Makes `checkpoint`, which is of the last commit, verify its records whenever all of them are read.
+    pub(crate) fn guard(self: &Arc<Self>, checkpoint: Box<dyn Checkpoint>) -> Box<dyn Checkpoint> {
+        Box::new(Verifying { checkpoint, expected: self.current(), checksum: self.clone() })
+    }
+}
+
+/// The revision with which the key of a record begins.
+pub fn revision_of(key: &[u8]) -> i64 {
+    key.first_chunk().copied().map_or(0, i64::from_be_bytes)
+}
+
+struct Verifying {
+    checkpoint: Box<dyn Checkpoint>,
+    expected: Tally,
+    checksum: Arc<Checksum>,
+}
+
+impl Checkpoint for Verifying {
+    fn scan(&self, table: Table, from: &[u8], visit: &mut Visit<'_>) -> Result<()> {
+        if table != Table::Key || !from.is_empty() {
+            return self.checkpoint.scan(table, from, visit);
+        }
+        let mut found = RecordSum::default();
+        let mut flow = ControlFlow::Continue(());
+        self.checkpoint.scan(table, from, &mut |key, record| {
+            found.add(key, record);
+            flow = visit(key, record);
+            flow
+        })?;
+        if flow.is_break() { Ok(()) } else { self.checksum.verify(self.expected, found) }
+    }
+
+    fn file_copy(&self) -> Result<Option<Box<dyn FileCopy + '_>>> {
+        Ok(self.checkpoint.file_copy()?.map(|copy| Box::new(VerifyingCopy { copy, of: self }) as _))
+    }
+}
+
+struct VerifyingCopy<'a> {
+    copy: Box<dyn FileCopy + 'a>,
+    of: &'a Verifying,
+}
+
+impl FileCopy for VerifyingCopy<'_> {
+    fn bytes(&self) -> u64 {
+        self.copy.bytes()
+    }
+
+    fn write(
+        &self,
+        out: &mut dyn Write,
+        check: &mut dyn FnMut(RecordSum) -> Result<()>,
+    ) -> Result<io::Result<()>> {
+        self.copy.write(out, &mut |found| {
+            self.of.checksum.verify(self.of.expected, found).and_then(|()| check(found))
+        })
+    }
+}
