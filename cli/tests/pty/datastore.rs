@@ -67,7 +67,7 @@ fn a_snapshot_moves_to_a_database_and_overwrites_nothing() {
     postgres.sql(&format!(
         "DELETE FROM {schema}.state; UPDATE {schema}.progress SET restore = 7, flushed_revision = 0"
     ));
-    assert!(restore(&snapshot, &url, &[]).0);
+    assert!(restore(&snapshot, &url, &["--bump-revision=0"]).0);
     assert_refused(restore(&snapshot, &url, &bump), "already");
     assert_eq!(postgres.sql(&format!("SELECT count(*) FROM {schema}.records")), "4");
     assert_eq!(postgres.sql(&format!("SELECT count(*) FROM {schema}.state WHERE bucket = 'members'")), "0");

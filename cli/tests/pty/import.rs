@@ -107,7 +107,7 @@ fn conflicts_are_diffed_skipped_or_overwritten() {
     store.file(store.ok("get same --keys-only -w json"));
     store.fails("import f --overwrite", 3, "--keys-only");
     store.file(store.ok("get same --keys-only -w json") + &store.ok("get differs -w json"));
-    store.fails("import f --overwrite", 3, "--overwrite would empty the keys");
+    store.fails("import f --overwrite", 3, "--keys-only");
 }
 
 #[test]

@@ -74,7 +74,8 @@ fn rounds_pause_for_four_scans() {
     };
     assert_eq!(rounds(SECOND), 3);
     assert!(rounds(SECOND / 100) > 40);
-    let host = Scripted { scan_time: 20 * SECOND, ..Scripted::beside(&[has(COMPACTED); 2]) };
+    let incomparable = has(oxetcd_gate::Sample { compact_revision: 5, ..DAMAGED });
+    let host = Scripted { scan_time: 20 * SECOND, ..Scripted::beside(&[incomparable; 2]) };
     assert_eq!(host.run(host.gate(None).is_confirmed_by_ours(&host)), None);
     assert_eq!(host.scans.lock().len(), 2);
 }

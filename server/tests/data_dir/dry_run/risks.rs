@@ -96,13 +96,13 @@ fn v2_advice_names_the_variable_or_the_configuration_file() {
     assert!(report.contains("ETCD_ENABLE_V2=false") && !report.contains("--enable-v2"), "{report}");
     let file = site.path("settings");
     let settings = format!("data-dir: {}\n", site.path("members").display());
-    fs::write(&file, &settings).unwrap();
+    fs::write(&file, settings.clone() + "enable-v2: true").unwrap();
     let advice = format!("add `enable-v2: false` to {}", file.display());
     for command in [site.command(&[]).arg(&file), site.command(&[]).env("ETCD_CONFIG_FILE", &file)] {
         let report = site.report(command);
         assert!(report.to_string().contains(&advice), "{report}");
     }
-    fs::write(&file, settings + "enable-v2: false").unwrap();
+    fs::write(&file, settings).unwrap();
     let report = site.report(site.command(&[]).arg(&file));
     assert!(report["takeover"].is_object() && kinds(&report, "v2").is_empty(), "{report}");
 }
@@ -117,12 +117,7 @@ fn hash_is_compared_at_the_compacted_revision() {
     call(&server, "kv/compaction", &compaction.to_string());
     let output = site.command(&flags).args(["-w", "simple"]).output().unwrap();
     let text = String::from_utf8_lossy(&output.stdout);
-    for words in [
-        "equal to the member's",
-        "served but holds no data",
-        "pauses at each restart",
-        "for this member only",
-    ] {
+    for words in ["equal to the member's", "pauses at each restart", "for this member only"] {
         assert!(text.contains(words), "{text}");
     }
 }

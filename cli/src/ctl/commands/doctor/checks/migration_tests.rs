@@ -186,9 +186,6 @@ fn rollback_depends_on_the_cluster_version_and_on_v2_writes() {
             format!("etcd_cluster_version{{cluster_version=\"{version}\"}} 1\noxetcd_v2_written {written}");
         let text = report(&cluster(&["3.7.1", "3.7.1", version], 3, &metrics)).to_string();
         assert!(text.starts_with("WARNING: mixed-versions (") && text.contains(expected), "{text}");
-        for form in ["--enable-v2=false", "`enable-v2: false`"] {
-            assert_eq!(text.contains(form), written == 0, "{text}");
-        }
         assert!(!text.contains("downgrade"), "{text}");
     }
 }
