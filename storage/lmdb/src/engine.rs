@@ -83,6 +83,7 @@ impl Lmdb {
     /// survive a power cut.
     pub fn open(path: impl AsRef<Path>, options: Options) -> Result<Self> {
         open::check_os(std::env::consts::OS)?;
+        open::check_library(crate::raw::version())?;
         let dir = Arc::new(Dir::lock(path.as_ref())?);
         let (generation, env) = match dir.current()? {
             Some(current) => {

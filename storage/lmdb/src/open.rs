@@ -19,6 +19,16 @@ use std::{fs::File, os::unix::fs::FileExt, path::Path};
 /// Map sizes are multiples of this; any page size divides it.
 const MAP_STEP: u64 = 1 << 20;
 
+/// Refuses a library whose pages [`crate::page`] cannot read. The build links the system's, if it finds one.
+pub(crate) fn check_library(version: (i32, i32)) -> Result<()> {
+    match version {
+        (0, 9) => Ok(()),
+        (major, minor) => {
+            Err(engine(format!("this build links LMDB {major}.{minor}, but only 0.9 is supported")))
+        }
+    }
+}
+
 /// Refuses an operating system on which a power cut can corrupt an LMDB file. `os` is a value of
 /// [`std::env::consts::OS`].
 ///
@@ -199,6 +209,12 @@ pub(crate) fn open_tables(env: &Environment, path: &Path, new_generation: Option
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_library_with_other_pages_is_refused() {
+        assert!(check_library((1, 0)).is_err_and(|error| error.to_string().contains("LMDB 1.0")));
+        check_library(crate::raw::version()).expect("this build's library");
+    }
 
     #[test]
     fn lmdb_is_refused_where_fsync_does_not_order_writes() {

@@ -59,6 +59,14 @@ fn found(code: libc::c_int) -> Result<Option<()>> {
     }
 }
 
+/// The major and minor version of the linked library.
+pub(crate) fn version() -> (i32, i32) {
+    let (mut major, mut minor) = (0, 0);
+    // SAFETY: the function writes to each pointer that is not null, and both outlive the call.
+    unsafe { ffi::mdb_version(&raw mut major, &raw mut minor, ptr::null_mut()) };
+    (major, minor)
+}
+
 fn to_val(bytes: &[u8]) -> ffi::MDB_val {
     ffi::MDB_val { mv_size: bytes.len(), mv_data: bytes.as_ptr() as *mut _ }
 }
