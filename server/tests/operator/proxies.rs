@@ -296,6 +296,49 @@ async fn proxy_namespace_prefixes_all_keys() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_tenant_of_a_namespace_reaches_nothing_outside_it() -> Outcome {
+    let dir = tempfile::tempdir()?;
+    let server = Server::start(dir.path(), &[]);
+    let proxy = proxy(&server, &["--namespace=n/"]);
+    let mut outside = Client::connect([server.url()], None).await?;
+    let mut inside = proxy.client().await?;
+    let [foreign, own] =
+        [outside.lease_grant(600, None).await?.id(), inside.lease_grant(600, None).await?.id()];
+    outside.put("other", "", Some(etcd_client::PutOptions::new().with_lease(foreign))).await?;
+    inside.put("key", "", Some(etcd_client::PutOptions::new().with_lease(own))).await?;
+    for refused in [
+        inside.snapshot().await.map(drop),
+        inside.lease_revoke(foreign).await.map(drop),
+        inside.unlock("other").await.map(drop),
+        inside.lock("other", None).await.map(drop),
+        inside.compact(2, None).await.map(drop),
+        inside.user_add("root", "p", None).await.map(drop),
+        inside.member_remove(1).await.map(drop),
+        inside
+            .alarm(etcd_client::AlarmAction::Activate, etcd_client::AlarmType::Nospace, None)
+            .await
+            .map(drop),
+    ] {
+        assert!(
+            refused.as_ref().is_err_and(|error| error.to_string().contains("--namespace")),
+            "{refused:?}"
+        );
+    }
+    let everything = inside.delete("", Some(etcd_client::DeleteOptions::new().with_range("z"))).await;
+    assert!(everything.is_err_and(|error| error.to_string().contains("key is not provided")));
+    inside.status().await?;
+    inside.alarm(etcd_client::AlarmAction::Get, etcd_client::AlarmType::None, None).await?;
+    assert_eq!(inside.leases().await?.leases().iter().map(|lease| lease.id()).collect::<Vec<_>>(), [own]);
+    inside.lease_keep_alive(own).await?;
+    inside.lease_revoke(own).await?;
+    assert_eq!(
+        (outside.get("other", None).await?.count(), outside.get("n/key", None).await?.count()),
+        (1, 0)
+    );
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn proxies_register_and_are_listed() -> Outcome {
     let dir = tempfile::tempdir()?;
     let server = Server::start(dir.path(), &[]);
@@ -348,16 +391,14 @@ async fn proxy_enforces_permissions_per_client() -> Outcome {
 async fn proxy_cache_from_before_auth_enable_neither_leaks_nor_blocks() -> Outcome {
     let dir = tempfile::tempdir()?;
     let server = Server::start(dir.path(), &["--bcrypt-cost=4"]);
-    let proxy = proxy(&server, &["--experimental-leasing-prefix=owners/", "--namespace=n/"]);
+    let proxy = proxy(&server, &["--experimental-leasing-prefix=owners/"]);
     let mut direct = Client::connect([server.url()], None).await?;
     let mut anonymous = proxy.client().await?;
     direct.user_add("root", "p", None).await?;
     direct.role_add("root").await?;
     direct.user_grant_role("root", "root").await?;
-    let everything = anonymous.delete("", Some(etcd_client::DeleteOptions::new().with_range("z"))).await;
-    assert!(everything.is_err_and(|error| error.to_string().contains("key is not provided")));
     let owned = async {
-        while direct.get("n/owners/key", None).await?.count() == 0 {
+        while direct.get("owners/key", None).await?.count() == 0 {
             anonymous.get("key", None).await?;
         }
         Outcome::Ok(())

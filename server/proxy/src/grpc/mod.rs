@@ -20,6 +20,7 @@ mod options;
 mod pages;
 mod register;
 mod routes;
+mod tenant;
 mod upstream;
 mod watch;
 

@@ -7,14 +7,14 @@ use super::{
     kv::{self, KvProxy},
     members::Members,
     metrics::Metrics,
-    pages,
-    upstream::{Upstream, status},
+    pages, tenant,
+    upstream::Upstream,
     watch::WatchProxy,
 };
 use bytes::{BufMut, Bytes};
 use http::{Request, Response};
 use hyper::body::Incoming;
-use oxetcd_api::etcdserverpb::{LeaseTimeToLiveRequest, MemberListRequest};
+use oxetcd_api::etcdserverpb::MemberListRequest;
 use oxetcd_client::leasing::Leasing;
 use oxetcd_transport::server::{
     Account, Drained, Handler, Policy, Remote, ResponseFuture, boxed, inflated, is_compressed, is_grpc,
@@ -134,21 +134,21 @@ impl Routes {
                 self.unary(request, |metadata, delete| self.kv.delete_range(metadata, delete)).await
             }
             kv::TXN => self.unary(request, |metadata, txn| self.kv.txn(metadata, txn)).await,
-            "/etcdserverpb.KV/Compact" => {
+            "/etcdserverpb.KV/Compact" if !self.upstream.has_namespace() => {
                 self.unary(request, |metadata, compaction| self.kv.compact(metadata, compaction)).await
             }
             "/etcdserverpb.KV/RangeStream" => {
                 self.range_stream(request).await.unwrap_or_else(Status::into_http)
             }
-            // An unknown method would bypass the namespace and the cache.
-            path if path.starts_with("/etcdserverpb.KV/") => {
-                Status::unimplemented(format!("unknown method {path}")).into_http()
-            }
             "/etcdserverpb.Cluster/MemberList" => {
                 self.unary(request, |metadata, list| self.list_members(metadata, list)).await
             }
-            "/etcdserverpb.Lease/LeaseTimeToLive" if self.upstream.has_namespace() => {
-                self.unary(request, |metadata, query| self.time_to_live(metadata, query)).await
+            path if self.upstream.has_namespace() && !tenant::is_harmless(path) => {
+                Box::pin(self.confine(path, request)).await
+            }
+            // An unknown method would bypass the cache.
+            path if path.starts_with("/etcdserverpb.KV/") => {
+                Status::unimplemented(format!("unknown method {path}")).into_http()
             }
             path if RESTRICTING.contains(&path) => {
                 let response = forward(&self.upstream, request, self.limit_bytes).await;
@@ -156,6 +156,26 @@ impl Routes {
                 response
             }
             _ => forward(&self.upstream, request, self.limit_bytes).await,
+        }
+    }
+
+    /// Handles a call that could reach beyond the namespace.
+    async fn confine(&self, path: &str, request: Request<Body>) -> Response<Body> {
+        let upstream = &self.upstream;
+        match path {
+            "/etcdserverpb.Lease/LeaseTimeToLive" => {
+                self.unary(request, |metadata, query| tenant::time_to_live(upstream, metadata, query)).await
+            }
+            "/etcdserverpb.Lease/LeaseRevoke" => {
+                self.unary(request, |metadata, lease| tenant::revoke(upstream, metadata, lease)).await
+            }
+            "/etcdserverpb.Lease/LeaseLeases" => {
+                self.unary(request, |metadata, list| tenant::leases(upstream, metadata, list)).await
+            }
+            "/etcdserverpb.Maintenance/Alarm" => {
+                self.unary(request, |metadata, alarm| tenant::alarms(upstream, metadata, alarm)).await
+            }
+            _ => self.unary(request, async |_, ()| Err(tenant::refusal(path))).await,
         }
     }
 
@@ -200,16 +220,6 @@ impl Routes {
 
     async fn list_members(&self, metadata: MetadataMap, request: MemberListRequest) -> Result<Bytes, Status> {
         Ok(self.members.list(&self.upstream, &metadata, request).await?.encode_to_vec().into())
-    }
-
-    /// Returns only the lease's keys inside the namespace, without its prefix.
-    async fn time_to_live(
-        &self,
-        metadata: MetadataMap,
-        request: LeaseTimeToLiveRequest,
-    ) -> Result<Bytes, Status> {
-        let response = self.upstream.keys_for(&metadata).lease_time_to_live(request).await;
-        Ok(response.map_err(|error| status(&error))?.encode_to_vec().into())
     }
 }
 

@@ -72,6 +72,10 @@ impl Upstream {
         !self.namespace.is_empty()
     }
 
+    pub(crate) fn is_in_namespace(&self, key: &[u8]) -> bool {
+        key.starts_with(self.namespace.as_bytes())
+    }
+
     /// Whether responses pass through unexamined.
     pub(crate) fn is_transparent(&self) -> bool {
         !self.has_namespace() && !self.is_ordered
