@@ -62,7 +62,7 @@ fn observe(client: &Client) {
 /// if the command has had no member to talk to for [`UNATTENDED_DELAY`].
 async fn report_outages() {
     let is_attended = hint::is_enabled() || Window::of(io::stderr()).is_some();
-    let (line_start, delay) = if is_attended { ("\r", Duration::ZERO) } else { ("", UNATTENDED_DELAY) };
+    let delay = if is_attended { Duration::ZERO } else { UNATTENDED_DELAY };
     let mut outage = Duration::ZERO;
     let mut is_reported = false;
     loop {
@@ -74,7 +74,8 @@ async fn report_outages() {
         };
         outage += INTERVAL;
         if outage > delay && !std::mem::replace(&mut is_reported, true) {
-            errln!("{line_start}cannot reach {failures}; still trying");
+            crate::stdio::erase_line();
+            errln!("cannot reach {failures}; still trying");
         }
     }
 }

@@ -3,15 +3,8 @@
 //! Any local user can read `/proc/PID/cmdline`, so password arguments are overwritten once they have been
 //! copied, as psql and mysql do. They are visible for a few milliseconds before that; a prompt,
 //! `ETCDCTL_PASSWORD` or a certificate avoids even this.
-//!
-//! The arguments are overwritten through `/proc/self/mem`. Where that is forbidden, or on other systems, they
-//! stay visible: this is best effort, not a security boundary.
 
-use std::{
-    fs::{self, OpenOptions},
-    ops::Range,
-    os::unix::fs::FileExt,
-};
+use std::ops::Range;
 
 /// Stands for a secret in a message.
 pub(crate) const HIDDEN: &str = "***";
@@ -44,27 +37,7 @@ pub(crate) fn shown_argument(argument: &str) -> String {
 
 /// Overwrites this process's passwords. To be called once the arguments have been copied.
 pub fn passwords() {
-    let Ok(line) = fs::read("/proc/self/cmdline") else { return };
-    let ranges = ranges(&line);
-    if ranges.is_empty() {
-        return;
-    }
-    let Some(begin) = arguments_address() else { return };
-    let Ok(memory) = OpenOptions::new().write(true).open("/proc/self/mem") else { return };
-    for range in ranges {
-        let _ = memory.write_all_at(&vec![b'x'; range.len()], begin + range.start as u64);
-    }
-}
-
-/// The address of this process's arguments.
-#[cfg(target_os = "linux")]
-fn arguments_address() -> Option<u64> {
-    procfs::process::Process::myself().ok()?.stat().ok()?.arg_start
-}
-
-#[cfg(not(target_os = "linux"))]
-fn arguments_address() -> Option<u64> {
-    None
+    oxetcd_gotext::os::overwrite_arguments(ranges);
 }
 
 /// The byte ranges of the passwords in `line`, a list of NUL-terminated arguments.

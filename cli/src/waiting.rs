@@ -22,7 +22,8 @@ pub(crate) fn announce(what: impl Display) {
 /// [`announce`] on the line of a progress bar, which is then redrawn below.
 pub(crate) fn announce_over_bar(what: impl Display) {
     if hint::is_enabled() {
-        errln!("\r\x1b[2KWaiting for {what}");
+        crate::stdio::erase_line();
+        errln!("Waiting for {what}");
     }
 }
 

@@ -13,6 +13,7 @@ use crate::{
     hide, log,
     print::{Answer, Format, Output, Style, show},
 };
+use oxetcd_client::internal::Endpoint;
 use oxetcd_client::{Client, Config, Credentials, FileTls, TlsConnector, TlsError, TlsOptions};
 use std::{ffi::OsStr, os::unix::ffi::OsStrExt as _, process::Stdio, sync::Arc, time::Duration};
 use tokio::time::Instant;
@@ -281,7 +282,31 @@ impl Session {
             let reword = |error| format!("failed to fetch endpoints from etcd cluster member list: {error}");
             Failure { is_timeout, ..Failure::new(exit::ERROR, error).reworded(reword) }
         })?;
-        Ok(list.members.into_iter().flat_map(|member| member.client_ur_ls).collect())
+        let mut urls = Vec::new();
+        for member in list.members {
+            let (exposing, safe): (Vec<_>, Vec<_>) =
+                member.client_ur_ls.into_iter().partition(|url| self.would_expose_credentials(url));
+            // Leaving the member out would pass for a result about the whole cluster.
+            if let Some(url) = exposing.first().filter(|_| safe.is_empty()) {
+                let message = format!(
+                    "member {:x} advertises only {url}, which would get the credentials unencrypted; list the members in \
+                     --endpoints instead of using --cluster",
+                    member.id
+                );
+                return Err(Failure::new(exit::ERROR, message));
+            }
+            urls.extend(safe);
+        }
+        Ok(urls)
+    }
+
+    /// Whether there are credentials, the user has chosen TLS, and `url`, which a member advertises, lacks it.
+    pub(crate) fn would_expose_credentials(&self, url: &str) -> bool {
+        let kept =
+            || Endpoint::keep_encryption(&self.endpoints, vec![url.to_owned()], self.config.tls.is_some());
+        self.config.credentials.is_some()
+            && !self.endpoints.iter().any(|given| given == url)
+            && kept().is_empty()
     }
 }
 

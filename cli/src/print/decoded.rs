@@ -1,15 +1,14 @@
 //! `--decode`: the simple format, with Kubernetes' objects as YAML.
 
-use super::{Format, Output, Page, Style, line};
+use super::{Format, Output, Style, line};
 use crate::{exit, failure::Failure, go::quote::quote};
 use oxetcd_api::mvccpb::{Event, KeyValue};
-use oxetcd_kube::{Decoded, decode, is_printable};
+use oxetcd_kube::{Decoded, decode};
 
 /// Prints the keys and events of one command.
 pub(crate) struct Decoder {
     out: Output,
     style: Style,
-    is_terminal: bool,
     /// The output is a YAML stream, with one document for each value.
     is_stream: bool,
     is_first: bool,
@@ -25,13 +24,7 @@ impl Decoder {
                 "--decode is only for `--write-out=simple`, without `--hex`",
             ));
         }
-        Ok(Decoder {
-            out: out.clone(),
-            style,
-            is_terminal: out.is_terminal(),
-            is_stream: false,
-            is_first: true,
-        })
+        Ok(Decoder { out: out.clone(), style, is_stream: false, is_first: true })
     }
 
     /// For a range of keys, whose values are a YAML stream if they are printed alone.
@@ -49,7 +42,7 @@ impl Decoder {
     pub(crate) fn key_value(&mut self, kv: &KeyValue) {
         let mut page = self.out.page(self.style);
         if !page.value_only {
-            self.raw(&mut page, &kv.key);
+            page.text_line(&kv.key);
         }
         let decoded = decode(&kv.value);
         // An encrypted value is printed as a comment, which counts as a YAML document only after `---`.
@@ -67,18 +60,9 @@ impl Decoder {
             Ok(Decoded::Encrypted(how)) => line!(page, "# {how}"),
             // Go's quoting is valid YAML. Unquoted, a value could be several documents, or none.
             Ok(_) if self.is_stream => line!(page, "{}", quote(&kv.value)),
-            Ok(_) => self.raw(&mut page, &kv.value),
+            Ok(_) => page.text_line(&kv.value),
             Err(error) => line!(page, "# {error}\n{}", quote(&kv.value)),
         }
         self.is_first = false;
-    }
-
-    /// As without `--decode`, except that a terminal gets no control characters.
-    fn raw(&self, page: &mut Page<'_>, bytes: &[u8]) {
-        if self.is_terminal && !str::from_utf8(bytes).is_ok_and(is_printable) {
-            line!(page, "{}", quote(bytes));
-        } else {
-            page.text_line(bytes);
-        }
     }
 }

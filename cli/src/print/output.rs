@@ -12,12 +12,15 @@ use std::{
     fmt,
     io::{self, BufWriter, ErrorKind, IsTerminal as _, Stdout, Write},
     rc::Rc,
+    sync::LazyLock,
 };
 
 /// The buffer size.
 const BUFFER_BYTES: usize = 64 * 1024;
 
-/// Buffered output. Nothing is written before the buffer is full or [`Output::flush`] is called.
+static IS_TERMINAL: LazyLock<bool> = LazyLock::new(|| io::stdout().is_terminal());
+
+/// Buffered output. A terminal gets control characters escaped, and anything else the exact bytes. Nothing is written before the buffer is full or [`Output::flush`] is called.
 #[derive(Clone, Debug)]
 pub struct Output(Rc<RefCell<Sink>>);
 
@@ -60,7 +63,12 @@ impl Output {
 
     /// Whether a terminal is written to, even one without a size.
     pub(crate) fn is_terminal(&self) -> bool {
-        !matches!(&*self.0.borrow(), Sink::Memory(_)) && io::stdout().is_terminal()
+        self.0.borrow().is_terminal()
+    }
+
+    /// Moves the cursor home and clears the screen.
+    pub(crate) fn clear_screen(&self) {
+        self.0.borrow_mut().write_unescaped(b"\x1b[H\x1b[2J");
     }
 
     /// A writer for one response in this style. Only one may exist at a time.
@@ -140,7 +148,15 @@ impl Sink {
         }
     }
 
+    fn is_terminal(&self) -> bool {
+        !matches!(self, Sink::Memory(_)) && *IS_TERMINAL
+    }
+
     fn write(&mut self, bytes: &[u8]) {
+        self.write_unescaped(&if self.is_terminal() { stdio::escaped(bytes) } else { bytes.into() });
+    }
+
+    fn write_unescaped(&mut self, bytes: &[u8]) {
         match self {
             Sink::Stdout(out) => exit_on_error(out.write_all(bytes)),
             Sink::Lossy { message: out, .. } | Sink::Memory(out) => out.extend_from_slice(bytes),

@@ -3,13 +3,17 @@
 //! Standard output waits for its reader, and a failed write ends the command. Standard error waits too, but
 //! its failures are ignored, where `eprintln!` would panic. A command that holds a lease must not wait for
 //! either, so it puts both behind a [`LossyWriter`].
+//!
+//! Whatever goes to a terminal is [`escaped`], because any message may hold text that a client has stored.
 
+mod escape;
 mod lossy;
 
+pub(crate) use escape::escaped;
 pub(crate) use lossy::LossyWriter;
 
 use std::{
-    io::{self, ErrorKind, Write},
+    io::{self, ErrorKind, IsTerminal, Write},
     sync::OnceLock,
     thread,
     time::Duration,
@@ -35,6 +39,17 @@ macro_rules! errln {
 
 /// Writes one message to standard error. A failure is ignored, as there is nowhere to report it.
 pub(crate) fn write_stderr(message: &[u8]) {
+    send_to_stderr(&if io::stderr().is_terminal() { escaped(message) } else { message.into() });
+}
+
+/// Erases the progress bar, if standard error is a terminal, so that a message can take its line.
+pub(crate) fn erase_line() {
+    if io::stderr().is_terminal() {
+        send_to_stderr(b"\r\x1b[2K");
+    }
+}
+
+fn send_to_stderr(message: &[u8]) {
     match LOSSY_STDERR.get() {
         Some(lossy) => lossy.send(message),
         None => drop(Blocking(io::stderr()).write_all(message)),

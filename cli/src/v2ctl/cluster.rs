@@ -318,7 +318,15 @@ impl Cluster {
         call: &Call,
         is_sent: &Cell<bool>,
     ) -> Result<Response<Bytes>, MemberError> {
-        let request = self.request(call)?;
+        let mut request = self.request(call)?;
+        // A health check goes to each advertised URL, even to one without the TLS that the user has chosen.
+        let given = self.endpoints.borrow().clone();
+        let is_chosen = given.iter().any(|url| url == endpoint);
+        if !is_chosen
+            && Endpoint::keep_encryption(&given, vec![endpoint.to_owned()], self.tls.is_some()).is_empty()
+        {
+            request.headers_mut().remove(http::header::AUTHORIZATION);
+        }
         if let Some(index) = &call.wait_index {
             return Ok(self.long_poll(endpoint, request, index).await?);
         }

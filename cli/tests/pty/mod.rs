@@ -22,6 +22,7 @@ mod files;
 mod hidden;
 mod hints;
 mod import;
+mod leaks;
 mod messages;
 mod operations;
 mod pipes;

@@ -43,13 +43,19 @@ pub struct Replacement {
 }
 
 impl Replacement {
-    /// Creates the temporary file `<prefix><file name><suffix>` beside `path`, removing one left by a killed
-    /// process. A file of that name which is no database stays, and the name gets the further suffix
-    /// `.oxetcd`.
+    /// Begins a backup, in `<file name>.part`. It holds all values and password hashes, and may lie in an open
+    /// directory, so it inherits no rights for other users.
     ///
     /// # Errors
     /// When the file is a mount point or being replaced already, or its directory cannot be written.
-    pub fn begin(path: &Path, prefix: &str, suffix: &str) -> Result<Self, ReplaceError> {
+    pub fn begin_backup(path: &Path) -> Result<Self, ReplaceError> {
+        Replacement::begin(path, "", ".part", 0o007)
+    }
+
+    /// Creates the temporary file `<prefix><file name><suffix>` beside `path`, removing one left by a killed
+    /// process. A file of that name which is no database stays, and the name gets the further suffix
+    /// `.oxetcd`. The bits of `umask` are not inherited.
+    fn begin(path: &Path, prefix: &str, suffix: &str, umask: u32) -> Result<Self, ReplaceError> {
         let (target, old) = resolve(path)?;
         if old.is_some() && is_mount_point(&target) {
             return Err(ReplaceError::MountPoint(target));
@@ -68,7 +74,9 @@ impl Replacement {
             Err(source) => return Err(ReplaceError::Open { path: temporary, source }),
         };
         if let Some(old) = old {
-            FileAccess::of(&target, &old).apply(&file);
+            let mut access = FileAccess::of(&target, &old);
+            access.ownership.mode &= !umask;
+            access.apply(&file);
         }
         Ok(Replacement { file, temporary, target, is_only_copy: false })
     }
@@ -151,7 +159,7 @@ pub(crate) fn write_and_commit<E: From<ReplaceError>>(
     write: impl FnOnce(&File) -> Result<(), E>,
 ) -> Result<(), E> {
     // With this prefix, the server removes a leftover `member/snap/tmp-db` at startup.
-    let new = Replacement::begin(path, "tmp-", "")?;
+    let new = Replacement::begin(path, "tmp-", "", 0)?;
     write(new.file())?;
     Ok(new.commit()?)
 }

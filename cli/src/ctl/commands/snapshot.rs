@@ -272,7 +272,7 @@ enum Destination {
 impl Destination {
     fn open(path: &Path) -> Result<Self, SaveError> {
         if !is_stream(path) {
-            let part = Replacement::begin(path, "", ".part")?;
+            let part = Replacement::begin_backup(path)?;
             tracing::info!(path = %part.temporary_path().display(), "created temporary db file");
             return Ok(Destination::File(part));
         }

@@ -108,8 +108,8 @@ pub(super) async fn gather(
     Ok(evidence)
 }
 
-/// The URLs at which to sample a member. If a `given` endpoint is encrypted, the token goes in the clear only
-/// to a member that has no encrypted URL.
+/// The URLs at which to sample a member. If a `given` endpoint is encrypted, these are the member's encrypted
+/// URLs. A member that has none is sampled without credentials.
 fn urls_to_probe(given: &[String], advertised: &[String], has_tls: bool) -> Vec<String> {
     let kept = Endpoint::keep_encryption(given, advertised.to_vec(), has_tls);
     if kept.is_empty() { advertised.to_vec() } else { kept }
@@ -144,11 +144,13 @@ impl Sampler<'_> {
     fn config(&self, url: &str) -> Config {
         let mut config = self.session.config().clone();
         (config.endpoints, config.dial_timeout) = (vec![url.to_owned()], None);
+        config.credentials.take_if(|_| self.session.would_expose_credentials(url));
         config
     }
 
     fn token_for(&self, url: &str) -> Option<String> {
-        self.own_tokens.borrow().get(url).unwrap_or(&self.token).clone()
+        let token = self.own_tokens.borrow().get(url).unwrap_or(&self.token).clone();
+        token.filter(|_| !self.session.would_expose_credentials(url))
     }
 
     /// Logs in at all `urls` at once, and keeps the first token.

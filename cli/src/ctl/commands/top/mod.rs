@@ -72,8 +72,7 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     let other_lines = view::OTHER_LINES + note.as_ref().map_or(0, |note| note.lines().count());
     top.follow(interval, |top, took| {
         if redraws {
-            // Moves the cursor home and clears the screen.
-            session.out.write(b"\x1b[H\x1b[2J");
+            session.out.clear_screen();
         }
         let window = session.out.window().filter(|_| redraws);
         let limit = window.map_or(limit, |window| limit.min(window.rows.saturating_sub(other_lines)));
