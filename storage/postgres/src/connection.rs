@@ -81,8 +81,8 @@ impl Connection {
         address: Option<IpAddr>,
     ) -> Result<Connection> {
         let mut config = settings.config_for(host, address)?;
-        let target = || Target { host: host.clone(), address, tls: settings.ssl.client.clone() };
-        let modes = if host.is_unix() { &[SslMode::Disable] } else { settings.ssl.modes };
+        let target = || Target { host: host.clone(), address, tls: host.ssl.client.clone() };
+        let modes = if host.is_unix() { &[SslMode::Disable] } else { host.ssl.modes };
         let is_rejected = |error: &Error| error.is(&SqlState::INVALID_AUTHORIZATION_SPECIFICATION);
         let first = match Connection::open_with(settings, config.ssl_mode(modes[0]), target()).await {
             Err(error) if is_rejected(&error) || error.io_kind() == Some(io::ErrorKind::InvalidData) => error,

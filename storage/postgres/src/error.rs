@@ -178,7 +178,21 @@ impl fmt::Display for Described<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Some(error) = self.0.as_db_error() else {
             write!(f, "{}", self.0)?;
-            return self.0.source().map_or(Ok(()), |source| write!(f, ": {source}"));
+            let Some(source) = self.0.source() else { return Ok(()) };
+            // The driver has no kinds for these errors.
+            let remedy = match format!("{} {source}", self.0) {
+                text if text.contains("SCRAM iteration count") => {
+                    " (100,000); set the role's password again with a lower scram_iterations"
+                }
+                text if text.contains("does not support TLS") => {
+                    "; enable TLS there, or add sslmode=disable to the URL"
+                }
+                text if text.contains("TLS handshake") && text.contains("x509:") => {
+                    "; name its CA with sslrootcert=FILE in the URL, or choose another sslmode"
+                }
+                _ => "",
+            };
+            return write!(f, ": {source}{remedy}");
         };
         let summary = match error.code().code() {
             "53100" => "the database's disk is full: ",

@@ -269,15 +269,17 @@ impl Hosts {
 /// Reads the head's beat, a counter of the writes to the log. Of two servers, the one with the lower beat is
 /// behind.
 async fn beat(connection: &mut Connection, schema: &Schema) -> Option<i64> {
-    let rows =
-        connection.query_within(RIVAL_TIMEOUT, &schema.sql("SELECT beat FROM {s}.head"), &[]).await.ok()?;
+    let rows = connection
+        .query_within(RIVAL_TIMEOUT, &schema.sql("SELECT beat FROM {s}.head WHERE one"), &[])
+        .await
+        .ok()?;
     rows.first()?.try_get(0).ok()
 }
 
 /// Returns `connection` if its server confirms a commit. The row lock blocks no member, but is written to the
 /// WAL, so the commit waits for the synchronous standbys.
 async fn commit(mut connection: Connection, schema: Schema) -> Option<Connection> {
-    let sql = format!("SELECT {WRITE_SETTINGS} FROM {}.head FOR KEY SHARE", schema.quoted);
+    let sql = format!("SELECT {WRITE_SETTINGS} FROM {}.head WHERE one FOR KEY SHARE", schema.quoted);
     let result = timeout(RIVAL_TIMEOUT, connection.query(&sql, &[])).await;
     if matches!(result, Ok(Ok(_))) && connection.warnings().is_empty() {
         return Some(connection);

@@ -39,14 +39,14 @@ const HEAD_COLUMNS: &str =
 const CLAIM: &str = "\
     claimed AS (UPDATE {s}.head \
         SET term = term + 1, beat = beat + 1, leader_id = $3, leader_urls = $4, leader_timeout_ms = $5 \
-        WHERE (SELECT ours FROM guard) AND term = $1 AND beat = $2 AND halted IS NULL RETURNING *)";
+        WHERE one AND (SELECT ours FROM guard) AND term = $1 AND beat = $2 AND halted IS NULL RETURNING *)";
 
 /// Moves the end of the log, if the term is still the leader's and the log ends where the batch begins. It
 /// also succeeds if the log already ends with this batch, so that an append whose response was lost can be
 /// repeated.
 const APPEND: &str = "\
     moved AS (UPDATE {s}.head SET last_index = $4, last_hash = $5, beat = beat + 1 \
-        WHERE (SELECT ours FROM guard) AND term = $1 AND halted IS NULL \
+        WHERE one AND (SELECT ours FROM guard) AND term = $1 AND halted IS NULL \
             AND (last_index = $2 AND last_hash = $3 OR last_index = $4 AND last_hash = $5) \
         RETURNING beat)";
 
@@ -56,15 +56,15 @@ const INSERT_BATCH: &str = "\
 
 const RESIGN: &str = "\
     resigned AS (UPDATE {s}.head SET leader_id = 0, leader_urls = '{}', leader_timeout_ms = 0, beat = beat + 1 \
-        WHERE (SELECT ours FROM guard) AND term = $1)";
+        WHERE one AND (SELECT ours FROM guard) AND term = $1)";
 
-const SET_HALTED: &str = "halted AS (UPDATE {s}.head SET halted = $1 WHERE (SELECT ours FROM guard))";
+const SET_HALTED: &str = "halted AS (UPDATE {s}.head SET halted = $1 WHERE one AND (SELECT ours FROM guard))";
 
 /// Halts the cluster on the condition of [`Evidence::refutes`]. An existing halt mark is written again,
 /// because it may not be durable yet.
 const HALT_IF_BEHIND: &str = "\
     marked AS (UPDATE {s}.head SET halted = coalesce(halted, $5) \
-        WHERE (SELECT ours FROM guard) AND (halted IS NOT NULL OR term < $1 OR last_index < $2 \
+        WHERE one AND (SELECT ours FROM guard) AND (halted IS NOT NULL OR term < $1 OR last_index < $2 \
             OR last_index < $3 OR last_index = $3 AND last_hash <> $4 \
             OR (SELECT previous_index <= $3 AND (previous_index, previous_hash) <> ($3, $4) \
                 FROM {s}.log WHERE log.last_index > $3 ORDER BY log.last_index LIMIT 1)) \
@@ -109,7 +109,7 @@ impl Log {
         Log {
             head: Prepared::new(0, |token_check| {
                 schema.sql(&format!(
-                    "SELECT oxetcd_format, id, {HEAD_COLUMNS} FROM {{s}}.cluster, {{s}}.head WHERE {token_check}"
+                    "SELECT oxetcd_format, id, {HEAD_COLUMNS} FROM {{s}}.cluster, {{s}}.head WHERE one AND {token_check}"
                 ))
             }),
             claim: write(5, CLAIM, &format!(", {HEAD_COLUMNS} FROM guard LEFT JOIN claimed ON true")),
@@ -117,7 +117,11 @@ impl Log {
             heartbeat: write(5, APPEND, beat),
             resign: write(1, RESIGN, " FROM guard"),
             set_halted: write(1, SET_HALTED, " FROM guard"),
-            halt_if_behind: write(5, HALT_IF_BEHIND, ", (SELECT halted FROM marked) FROM guard, {s}.head"),
+            halt_if_behind: write(
+                5,
+                HALT_IF_BEHIND,
+                ", (SELECT halted FROM marked) FROM guard, {s}.head WHERE one",
+            ),
             read: schema.sql(READ),
             page: RowLimit::default(),
             pool: Pool::new(hosts, MAX_CONNECTIONS),

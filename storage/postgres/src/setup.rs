@@ -35,7 +35,7 @@ const PRIVILEGES: &str = "\
 
 const MISSING_BYTES: &str = "\
     WITH stored AS MATERIALIZED (SELECT coalesce(sum(octet_length(data)), 0)::bigint AS bytes FROM {s}.records) \
-    SELECT greatest(record_bytes - bytes, 0) FROM {s}.progress, stored";
+    SELECT greatest(record_bytes - bytes, 0) FROM {s}.progress, stored WHERE one";
 /// The pause between two measurements. A commit over several shards becomes visible shard by shard.
 const SETTLE_TIME: Duration = Duration::from_secs(1);
 
@@ -138,7 +138,8 @@ async fn identify(connection: &mut Connection, mut schema: Schema, tables: &[Tab
             Some(_) => {}
         }
     }
-    let sql = schema.sql("SELECT id, restore <> 0 FROM {s}.cluster, {s}.progress, {s}.head");
+    let sql = schema
+        .sql("SELECT id, restore <> 0 FROM {s}.cluster, {s}.progress p, {s}.head h WHERE p.one AND h.one");
     let rows = connection.query(&sql, &[]).await?;
     let row = schema.only(&rows)?;
     schema.cluster_id = schema.unsigned(row, 0)?;

@@ -6,6 +6,8 @@ CREATE TABLE {s}.cluster (
 );
 
 -- The single rows and `readers` are updated constantly. No updated column is indexed, so all updates are HOT.
+-- During a long transaction their tables grow, and vacuum cannot shrink them while the live row is on the last
+-- page. So every statement names the key, `one`, which lets the planner use the index.
 CREATE TABLE {s}.head (
     one boolean PRIMARY KEY DEFAULT true CHECK (one),
     term bigint NOT NULL DEFAULT 0,

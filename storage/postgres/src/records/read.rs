@@ -16,11 +16,11 @@ use oxetcd_storage_cached::{Fetched, Listed, Progress, Stored};
 use std::{sync::atomic::Ordering, time::Duration};
 use tokio_postgres::{Row, types::Type};
 
-const CLUSTER: &str = "SELECT oxetcd_format, id, flushed_index FROM {s}.cluster, {s}.progress";
+const CLUSTER: &str = "SELECT oxetcd_format, id, flushed_index FROM {s}.cluster, {s}.progress WHERE one";
 
 const PROGRESS: &str = "\
     SELECT oxetcd_format, id, flushed_index, flushed_revision, compacted, record_bytes, last_deleted \
-    FROM {s}.cluster, {s}.progress";
+    FROM {s}.cluster, {s}.progress WHERE one";
 
 /// The upper bound compares rows. Given a plain range, the planner expects a table without statistics to have
 /// few rows in it, and sorts all of them for every page.

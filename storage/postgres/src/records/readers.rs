@@ -13,13 +13,13 @@ const HEARTBEAT: &str = "UPDATE {s}.readers SET beat = $3, applied = $4, compact
 
 const STATUS: &str = "\
     SELECT flushed_index, flushed_revision, p.compacted, record_bytes, id, session, beat, applied, r.compacted \
-    FROM {s}.progress p LEFT JOIN {s}.readers r ON true";
+    FROM {s}.progress p LEFT JOIN {s}.readers r ON true WHERE one";
 
 impl Records {
     pub(super) async fn insert_reader(&self, id: u64, session: u64) -> Result<bool> {
         let [id, session] = [id, session].map(u64::cast_signed);
         let mut transaction = self.begin().await?;
-        let sql = "SELECT flushed_index FROM {s}.progress WHERE restore = 0 FOR UPDATE";
+        let sql = "SELECT flushed_index FROM {s}.progress WHERE one AND restore = 0 FOR UPDATE";
         let Some(progress) = transaction.query(sql, &[]).await?.pop() else {
             return transaction.commit(false).await;
         };
@@ -43,7 +43,7 @@ impl Records {
             // The commit must prove that the status below is durable, but a transaction that writes nothing
             // does not wait for the standbys. So write something. Table `cluster` cannot be used for that: it
             // has no primary key, so a publication would forbid its update.
-            transaction.query("UPDATE {s}.progress SET term = term", &[]).await?;
+            transaction.query("UPDATE {s}.progress SET term = term WHERE one", &[]).await?;
         }
         let rows = transaction.query(STATUS, &[]).await?;
         transaction.commit(()).await?;

@@ -10,8 +10,8 @@ use oxetcd_storage_cached::Fence;
 use std::time::Duration;
 use tokio_postgres::{Row, types::Type};
 
-const FENCE: &str = "UPDATE {s}.progress SET term = $1 WHERE term <= $1 AND restore = $2 \
-    AND (SELECT last_index FROM {s}.head) >= $3 RETURNING flushed_index, flushed_revision";
+const FENCE: &str = "UPDATE {s}.progress SET term = $1 WHERE one AND term <= $1 AND restore = $2 \
+    AND (SELECT last_index FROM {s}.head h WHERE h.one) >= $3 RETURNING flushed_index, flushed_revision";
 
 /// An open transaction. Dropping it closes the connection, which rolls it back.
 pub(super) struct Transaction<'a> {

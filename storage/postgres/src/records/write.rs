@@ -43,7 +43,7 @@ const CHANGE_STATE: &str = "\
         FROM changes c) \
     SELECT count(added) - count(removed), (coalesce(sum(added), 0) - coalesce(sum(removed), 0))::bigint FROM hashes";
 
-const SET_FLUSHED: &str = "UPDATE {s}.progress SET flushed_index = $1, flushed_revision = greatest(flushed_revision, $2), restore = 0";
+const SET_FLUSHED: &str = "UPDATE {s}.progress SET flushed_index = $1, flushed_revision = greatest(flushed_revision, $2), restore = 0 WHERE one";
 
 const DELETE_LOG: &str = "\
     WITH deleted AS (DELETE FROM {s}.log WHERE last_index <= least($1, \
@@ -58,7 +58,7 @@ const INSERT_PROBE: &str = "\
     VALUES ($1, 0, 0, 0, 0, repeat('x', $2)::bytea)";
 
 const IS_UNUSED: &str = "\
-    SELECT FROM {s}.progress p, {s}.head h WHERE p.term = 0 AND flushed_revision = 0 AND h.term = 0 \
+    SELECT FROM {s}.progress p, {s}.head h WHERE p.one AND h.one AND p.term = 0 AND flushed_revision = 0 AND h.term = 0 \
         AND NOT EXISTS (SELECT FROM {s}.state) AND NOT EXISTS (SELECT FROM {s}.readers) \
         AND NOT EXISTS (SELECT FROM {s}.log)";
 
@@ -108,7 +108,7 @@ impl Records {
             .upload(sent_bytes, |limit| transaction.query_within(limit, INSERT, columns))
             .await?;
         let bytes: i64 = self.schema.get(self.schema.only(&rows)?, 0)?;
-        let sql = "UPDATE {s}.progress SET record_bytes = record_bytes + $1";
+        let sql = "UPDATE {s}.progress SET record_bytes = record_bytes + $1 WHERE one";
         transaction.query(sql, &[(&bytes, Type::INT8)]).await?;
         transaction.commit(true).await
     }
@@ -172,14 +172,15 @@ impl Records {
             return transaction.commit(false).await;
         }
         if revisions.is_empty() {
-            let sql = "UPDATE {s}.progress SET compacted = greatest(compacted, $1), last_deleted = ''";
+            let sql =
+                "UPDATE {s}.progress SET compacted = greatest(compacted, $1), last_deleted = '' WHERE one";
             transaction.query(sql, compaction).await?;
             return transaction.commit(true).await;
         }
         let keys = revision::encode_all(revisions.iter().copied());
         let rows = transaction.query(DELETE, &[(&revision::split(&keys), Type::BYTEA_ARRAY)]).await?;
         if let Some(bytes) = self.schema.get::<Option<i64>>(self.schema.only(&rows)?, 0)? {
-            let sql = "UPDATE {s}.progress SET record_bytes = record_bytes - $1, last_deleted = $2";
+            let sql = "UPDATE {s}.progress SET record_bytes = record_bytes - $1, last_deleted = $2 WHERE one";
             transaction.query(sql, &[(&bytes, Type::INT8), (&keys, Type::BYTEA)]).await?;
         }
         transaction.commit(true).await
@@ -211,11 +212,11 @@ impl Records {
 
     pub(super) async fn start_restore(&self, token: u64) -> Result<bool> {
         let mut transaction = self.begin().await?;
-        transaction.query("SELECT FROM {s}.progress FOR UPDATE", &[]).await?;
+        transaction.query("SELECT FROM {s}.progress WHERE one FOR UPDATE", &[]).await?;
         if transaction.query(IS_UNUSED, &[]).await?.is_empty() {
             return transaction.commit(false).await;
         }
-        let sql = "UPDATE {s}.progress SET restore = $1, record_bytes = 0";
+        let sql = "UPDATE {s}.progress SET restore = $1, record_bytes = 0 WHERE one";
         transaction.query(sql, &[(&token.cast_signed(), Type::INT8)]).await?;
         transaction.expect_bulk_deletion();
         transaction.query("TRUNCATE {s}.records", &[]).await?;

@@ -24,9 +24,14 @@ pub enum SettingsError {
     UnknownParameter(String),
     #[error("invalid {name} in the database URL or the PG* variables: expected {expected}")]
     Invalid { name: &'static str, expected: &'static str },
+    #[error("the environment variable {0} is not supported, and ignoring it would be unsafe; unset it")]
+    UnsupportedVariable(&'static str),
     #[error("the database URL has a password, and a password file is set too; remove one of them")]
     TwoPasswords,
-    #[error("cannot read the database password file {}: {source}", path.display())]
+    #[error(
+        "cannot read the database password file {}: {source}",
+        oxetcd_gotext::os::shown_password_file(path)
+    )]
     ReadPassword { path: PathBuf, source: io::Error },
     #[error("the database password file {} must hold the password as one line of text", path.display())]
     MalformedPassword { path: PathBuf },

@@ -20,7 +20,7 @@ use tokio_postgres::{
     Config,
     config::{ChannelBinding, TargetSessionAttrs},
 };
-use url::{PARAMETERS, Parameters};
+use url::{PARAMETERS, Parameters, UNSUPPORTED_VARIABLES};
 
 const DEFAULT_SCHEMA: &str = "oxetcd";
 /// PostgreSQL would truncate a longer name, so that two clusters could share a schema.
@@ -31,7 +31,6 @@ const MAX_NAME_BYTES: usize = 63;
 pub struct Settings {
     pub(crate) hosts: Vec<Host>,
     pub(crate) schema: String,
-    pub(crate) ssl: Ssl,
     /// Per address, for the TCP connection; and again for TLS and authentication.
     pub(crate) connect_timeout: Duration,
     /// The connection settings that all hosts share.
@@ -48,6 +47,7 @@ pub(crate) struct Host {
     pub(crate) name: String,
     address: Option<IpAddr>,
     pub(crate) port: u16,
+    pub(crate) ssl: Ssl,
 }
 
 impl Settings {
@@ -79,6 +79,11 @@ impl Settings {
                 parameters.entry(name).or_insert(value);
             }
         }
+        let is_restricting =
+            |(name, harmless): &&(&str, &str)| env(name).is_some_and(|value| value != *harmless);
+        if let Some((name, _)) = UNSUPPORTED_VARIABLES.iter().find(is_restricting) {
+            return Err(SettingsError::UnsupportedVariable(name));
+        }
         let home = env("HOME").map(PathBuf::from);
         let pgpass = || Some(home.as_ref()?.join(".pgpass")).filter(|path| path.exists());
         let passfile = parameters.get("passfile").map(PathBuf::from).or_else(pgpass);
@@ -89,9 +94,8 @@ impl Settings {
         };
         password.read([""; 4])?;
         Ok(Settings {
-            hosts: hosts(&parameters)?,
+            hosts: hosts(&parameters, home.as_deref())?,
             schema: schema(&parameters)?,
-            ssl: Ssl::of(&parameters, home.as_deref())?,
             connect_timeout: Duration::from_secs(positive(&parameters, "connect_timeout", 5)?.into()),
             common: common(&parameters)?,
             password,
@@ -157,7 +161,7 @@ fn default_socket_dir() -> &'static str {
     ["/var/run/postgresql"].into_iter().find(|dir| Path::new(dir).is_dir()).unwrap_or("/tmp")
 }
 
-fn hosts(parameters: &Parameters) -> Result<Vec<Host>, SettingsError> {
+fn hosts(parameters: &Parameters, home: Option<&Path>) -> Result<Vec<Host>, SettingsError> {
     let list = |name| parameters.get(name).map_or(Vec::new(), |list| list.split(',').collect::<Vec<&str>>());
     let names = list("host");
     let addresses = list("hostaddr");
@@ -177,10 +181,16 @@ fn hosts(parameters: &Parameters) -> Result<Vec<Host>, SettingsError> {
     let host = |at: usize| {
         let [name, address, port] = [names.get(at), addresses.get(at), ports.get(at).or(ports.first())]
             .map(|item| item.copied().filter(|item| !item.is_empty()));
+        let name = name.or(address).unwrap_or(default_socket_dir());
+        let target = address.unwrap_or(name);
+        let is_local = target.starts_with('/')
+            || target.eq_ignore_ascii_case("localhost")
+            || target.parse().is_ok_and(|ip: IpAddr| ip.to_canonical().is_loopback());
         Ok(Host {
-            name: name.or(address).unwrap_or(default_socket_dir()).to_owned(),
+            name: name.to_owned(),
             address: address.map(IpAddr::from_str).transpose().map_err(|_| bad_address())?,
             port: port.unwrap_or("5432").parse().ok().filter(|port| *port > 0).ok_or_else(bad_port)?,
+            ssl: Ssl::of(parameters, home, is_local)?,
         })
     };
     (0..count).map(host).collect()

@@ -9,7 +9,7 @@ use std::{
 use tokio_postgres::config::SslMode;
 
 /// How connections are encrypted.
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 pub(crate) struct Ssl {
     /// The modes to try in turn, until the server accepts one.
     pub(crate) modes: &'static [SslMode],
@@ -18,8 +18,13 @@ pub(crate) struct Ssl {
 }
 
 impl Ssl {
-    /// Loads the certificates. Their default directory is `.postgresql` in `home`.
-    pub(super) fn of(parameters: &Parameters, home: Option<&Path>) -> Result<Ssl, SettingsError> {
+    /// Loads the certificates. Their default directory is `.postgresql` in `home`. A server that
+    /// `is_local` is reached through a socket or the loopback device.
+    pub(super) fn of(
+        parameters: &Parameters,
+        home: Option<&Path>,
+        is_local: bool,
+    ) -> Result<Ssl, SettingsError> {
         let file = |name: &str, default: &str| {
             let default = || Some(home?.join(".postgresql").join(default)).filter(|path| path.exists());
             parameters.get(name).map(PathBuf::from).or_else(default)
@@ -28,6 +33,8 @@ impl Ssl {
         let mode = match uses_system_roots {
             // Anybody can get a certificate from a public CA, so the name must be checked.
             true => choice(parameters, "sslmode", "verify-full")?,
+            // libpq's default would give the password and all keys to whoever answers.
+            false if !is_local && !parameters.contains_key("sslmode") => "verify-full",
             false => {
                 choice(parameters, "sslmode", "prefer, disable, allow, require, verify-ca, verify-full")?
             }

@@ -33,11 +33,24 @@ pub(super) const PARAMETERS: &[(&str, &str)] = &[
     ("sslcrl", "PGSSLCRL"),
     ("sslkey", "PGSSLKEY"),
     ("sslmode", "PGSSLMODE"),
-    ("sslnegotiation", ""),
+    ("sslnegotiation", "PGSSLNEGOTIATION"),
     ("sslrootcert", "PGSSLROOTCERT"),
     ("target_session_attrs", "PGTARGETSESSIONATTRS"),
     ("tcp_user_timeout", ""),
     ("user", "PGUSER"),
+];
+
+/// libpq's other variables that restrict or redirect a connection, each with the value that does not.
+pub(super) const UNSUPPORTED_VARIABLES: &[(&str, &str)] = &[
+    ("PGMINPROTOCOLVERSION", "3.0"),
+    ("PGREQUIREAUTH", ""),
+    ("PGREQUIREPEER", ""),
+    ("PGREQUIRESSL", "0"),
+    ("PGSERVICE", ""),
+    ("PGSSLCERTMODE", "allow"),
+    ("PGSSLCRLDIR", ""),
+    ("PGSSLMAXPROTOCOLVERSION", "TLSv1.3"),
+    ("PGSSLSNI", "1"),
 ];
 
 /// Splits a URL into its non-empty parameters.

@@ -63,3 +63,11 @@ fn errors_name_the_cause_and_no_part_of_a_password() {
         assert!(message.contains(cause) && !message.contains("s3"), "{url}: {message}");
     }
 }
+
+#[test]
+fn a_variable_that_would_restrict_the_connection_is_not_ignored() {
+    for variable in [("PGREQUIREAUTH", "scram-sha-256"), ("PGSSLCRLDIR", "/lists"), ("PGSERVICE", "prod")] {
+        assert!(parse("postgres://db/e", &[variable]).contains(&format!("{} is not supported", variable.0)));
+    }
+    assert!(parse("postgres://db/e", &[("PGREQUIRESSL", "0"), ("PGSERVICE", "")]).starts_with("postgres://"));
+}
