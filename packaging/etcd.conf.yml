@@ -80,7 +80,7 @@
 # Serve the browser console at /console/, if the JSON gateway is enabled. Not a flag of etcd.
 #enable-console: true
 
-# Serve the v2 API, which stores nothing until a client writes to it. Not a flag of etcd.
+# Serve the v2 API. A cluster that was migrated from etcd accepts v2 writes only if this is given. Not a flag of etcd.
 #enable-v2: true
 
 # Feature gates to enable or disable, as Name=true,Other=false.
@@ -152,11 +152,11 @@
 # Allowed TLS 1.2 cipher suites; by default all supported ones.
 #cipher-suites: []
 
-# Allowed CORS origins; * allows all.
-#cors: '*'
+# Origins of other web pages that may send requests; * allows all.
+#cors: ''
 
-# Allowed Host headers of unencrypted HTTP requests; * allows all.
-#host-whitelist: '*'
+# Allowed Host headers of unencrypted HTTP requests; * allows all. By default programs may use any, and browsers only IP addresses, localhost and advertised hosts.
+#host-whitelist: ''
 
 # Minimum TLS version: TLS1.2 or TLS1.3.
 #tls-min-version: 'TLS1.2'

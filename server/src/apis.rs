@@ -77,8 +77,8 @@ impl Apis {
         remote: Remote,
         account: Option<Account>,
     ) -> ResponseFuture {
-        if self.http.access.borrows_certificate(&request) {
-            let refusal = Status::permission_denied(Access::UNLISTED_ORIGIN);
+        if let Some(why) = self.http.access.origin_refusal(&request) {
+            let refusal = Status::permission_denied(why);
             return Drained::serve(request, |_| boxed(async { refusal.into_http() }));
         }
         if self.console

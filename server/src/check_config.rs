@@ -50,6 +50,8 @@ pub(crate) struct Findings {
     pub(crate) unknown_keys: Vec<String>,
     /// Missing permissions with which a member may still start.
     pub(crate) denied: Vec<String>,
+    /// Callers that a running member would refuse with these settings, although etcd admits them.
+    pub(crate) refusals: Vec<&'static str>,
     /// Whether one of the errors concerns the archive's store, which does not prevent startup either.
     cannot_archive: bool,
     /// The reason why the member may fail to start although its settings are valid.
@@ -88,6 +90,24 @@ pub(crate) fn command_line(args: &[String]) -> Vec<String> {
     command
 }
 
+fn refusals(config: &Config) -> Vec<&'static str> {
+    let peer = &config.security.peer.options;
+    let admits_any_name =
+        peer.asks_callers() && peer.allowed_cns.is_empty() && peer.allowed_hostnames.is_empty();
+    let all = [
+        (config.listen.cors.is_empty(), "web pages of other origins are refused, unless --cors lists them"),
+        (
+            config.listen.host_whitelist.is_empty() && !config.listen.client.iter().all(|url| url.is_tls()),
+            "browsers without TLS are refused at names that are not advertised, unless --host-whitelist lists them",
+        ),
+        (
+            admits_any_name,
+            "with authentication, users' certificates are refused as peers, unless --peer-cert-allowed-cn lists them",
+        ),
+    ];
+    all.into_iter().filter_map(|(applies, text)| applies.then_some(text)).collect()
+}
+
 /// Formats a notice as one line.
 fn words(notice: &Notice) -> String {
     let mut text = notice.message.clone();
@@ -120,6 +140,7 @@ impl Findings {
         match &parsed {
             Ok(config) => {
                 findings.look(config);
+                findings.refusals = refusals(config);
                 findings.try_archive(config, is_online);
                 let checked = check_datastore(config, is_online);
                 findings.warnings.extend(checked.iter().flatten().map(ToString::to_string));
@@ -257,6 +278,9 @@ impl Findings {
             lines.chain(self.denied.iter().chain(&self.warnings).map(|text| ("warning", text)))
         {
             let _ = writeln!(stdout, "{kind}: {text}");
+        }
+        for refusal in &self.refusals {
+            let _ = writeln!(stdout, "note: {refusal}");
         }
         if self.is_takeover {
             stdout

@@ -31,7 +31,7 @@ pub enum Error {
     )]
     LockMemory(#[source] io::Error),
     /// `--root-password-file` holds no usable password.
-    #[error("--root-password-file {}: {source}", path.display())]
+    #[error("--root-password-file {}: {source}", oxetcd_gotext::os::shown_password_file(path))]
     #[doc(hidden)]
     RootPassword {
         /// The file.

@@ -57,6 +57,7 @@ fn main() -> ExitCode {
     #[cfg(feature = "rocksdb")]
     oxetcd_storage_rocksdb::configure_malloc();
     let args: Vec<String> = std::env::args_os().map(|arg| arg.to_string_lossy().into_owned()).collect();
+    oxetcd_gotext::os::overwrite_arguments(config::password_ranges);
     raise_limit();
     hint::enable_on_terminal();
     let outcome = match Run::load(&args) {

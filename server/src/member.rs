@@ -15,7 +15,7 @@ use crate::{
     announce::announce,
     apis::Apis,
     audit::Audit,
-    http::{Http, PeerHttp, Role, check_all},
+    http::{Http, PeerCertificates, PeerHttp, Role, check_all},
     port::{Port, Speaks},
     self_check::{certificates, membership},
 };
@@ -267,7 +267,11 @@ impl Member {
                 "serving peers"
             );
             let http = Http::new(config, &self.node, Role::Peer, audit.cloned());
-            let handler = Arc::new(PeerHttp { http: Arc::new(http), workers: self.runtime.handle.clone() });
+            let handler = Arc::new(PeerHttp {
+                http: Arc::new(http),
+                certificates: PeerCertificates::of(config),
+                workers: self.runtime.handle.clone(),
+            });
             let serving = serve(listener, handler, net_limits(config), self.leaving.clone());
             self.peer_servers
                 .spawn_on(self.running.essential("peer-listener", serving), &self.runtime.control);

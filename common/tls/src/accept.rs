@@ -8,7 +8,7 @@ use crate::{
     rules::Rules,
     suites::{provider, versions},
     verify::{ClientVerifier, Validator},
-    x509::{Certificate, HostnameError},
+    x509::{Certificate, HostnameError, matches},
 };
 use rustls::{
     ServerConfig,
@@ -29,8 +29,13 @@ const REVERSE_DNS_TIMEOUT: Duration = Duration::from_secs(2);
 /// A reverse DNS lookup.
 pub type NamesOf = Box<dyn Fn(IpAddr) -> Pin<Box<dyn Future<Output = Vec<String>> + Send>> + Send + Sync>;
 
+/// See [`Accepted::revocation`].
+pub type Revocation = Pin<Box<dyn Future<Output = ()> + Send + Sync>>;
+
 /// Accepts TLS connections.
+#[derive(Clone)]
 pub struct ServerTls {
+    rules: Option<Arc<Rules>>,
     names_of: Option<Arc<NamesOf>>,
     config: Arc<Reloading<ServerConfig>>,
     check_address: bool,
@@ -44,8 +49,37 @@ pub struct Identity {
     /// The subject's common name, if it has one and [`TlsOptions::client_cert_auth`] is set. Only then does
     /// etcd use it as a user name.
     pub common_name: Option<String>,
-    /// Whether the client presented a valid certificate.
-    pub has_cert: bool,
+    /// The client's verified certificate, if it has presented one.
+    pub certificate: Option<ClientCertificate>,
+}
+
+/// The names in a client's certificate.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ClientCertificate {
+    common_name: String,
+    hosts: Vec<String>,
+}
+
+impl ClientCertificate {
+    fn of(certificate: Certificate) -> Self {
+        let names = certificate.extensions.alt_names;
+        let addresses = names.addresses.iter().map(|address| address.to_canonical().to_string());
+        ClientCertificate {
+            common_name: certificate.common_name,
+            hosts: addresses.chain(names.dns).collect(),
+        }
+    }
+
+    /// The subject's common name, even if it does not count as a user name.
+    pub fn common_name(&self) -> Option<&str> {
+        Some(&*self.common_name).filter(|name| !name.is_empty())
+    }
+
+    /// Whether an alternative name matches this host name or IP address.
+    pub fn names_host(&self, host: &str) -> bool {
+        let address = host.parse::<IpAddr>().map(|address| address.to_canonical().to_string());
+        self.hosts.iter().any(|name| matches(name, address.as_deref().unwrap_or(host)))
+    }
 }
 
 /// An established connection.
@@ -54,14 +88,9 @@ pub struct Accepted<S> {
     pub stream: TlsStream<S>,
     /// The client's identity.
     pub identity: Identity,
-}
-
-impl<S> Accepted<S> {
-    /// The common name of the client's verified certificate, even if it does not count as a user name.
-    pub fn certificate_common_name(&self) -> Option<String> {
-        let leaf = self.stream.get_ref().1.peer_certificates()?.first()?;
-        Some(Certificate::parse(leaf).ok()?.common_name).filter(|name| !name.is_empty())
-    }
+    /// Resolves once [`ServerTls::announce_revocations`] has found the client's certificate revoked. `None`
+    /// without a revocation list.
+    pub revocation: Option<Revocation>,
 }
 
 /// A failed handshake.
@@ -92,8 +121,9 @@ impl ServerTls {
         let check_address = options.check_caller_address;
         let cn_is_user = options.client_cert_auth;
         let rules = options.asks_callers().then(|| Rules::load(&options)).transpose()?.map(Arc::new);
-        let config = Arc::new(Reloading::new(files, Box::new(move || config(&options, rules.clone())))?);
-        Ok(ServerTls { names_of: None, config, check_address, cn_is_user, offers_alpn: true })
+        let shared = rules.clone();
+        let config = Arc::new(Reloading::new(files, Box::new(move || config(&options, shared.clone())))?);
+        Ok(ServerTls { rules, names_of: None, config, check_address, cn_is_user, offers_alpn: true })
     }
 
     /// Adds a reverse DNS lookup to [`TlsOptions::check_caller_address`]. Without it, a wildcard certificate
@@ -107,19 +137,24 @@ impl ServerTls {
     /// [`TlsOptions::check_caller_address`] and without [`ServerTls::with_names`].
     #[must_use]
     pub fn with_address_check(&self, check_address: bool) -> ServerTls {
-        ServerTls { names_of: None, config: self.config.clone(), check_address, ..*self }
+        ServerTls { names_of: None, check_address, ..self.clone() }
     }
 
     /// A copy of this acceptor that offers no ALPN protocol, so that clients fall back to HTTP/1.1 if they
     /// can.
     #[must_use]
     pub fn without_alpn(&self) -> ServerTls {
-        ServerTls {
-            names_of: self.names_of.clone(),
-            config: self.config.clone(),
-            offers_alpn: false,
-            ..*self
-        }
+        ServerTls { offers_alpn: false, ..self.clone() }
+    }
+
+    /// Whether there is a revocation list.
+    pub fn has_revocation_list(&self) -> bool {
+        self.rules.as_ref().is_some_and(|rules| rules.has_revocation_list())
+    }
+
+    /// Reloads a changed revocation list, and tells the connections whose certificates are on it.
+    pub fn announce_revocations(&self) {
+        self.rules.iter().for_each(|rules| rules.announce_revocations());
     }
 
     /// Performs the handshake, without a timeout. `from` is the client's IP address, if it has one.
@@ -165,12 +200,12 @@ impl ServerTls {
                 .await
                 .map_err(|error| refused(&error))?;
         }
-        let has_cert = peer_cert.is_some();
-        let common_name = peer_cert
-            .map(|peer_cert| peer_cert.common_name)
-            .filter(|name| self.cn_is_user && !name.is_empty());
-        let identity = Identity { has_cert, common_name };
-        Ok(Accepted { stream, identity })
+        let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
+        let revocation = self.rules.as_ref().and_then(|rules| rules.revocation_of(chain));
+        let certificate = peer_cert.map(ClientCertificate::of);
+        let user = certificate.as_ref().and_then(ClientCertificate::common_name).filter(|_| self.cn_is_user);
+        let identity = Identity { common_name: user.map(str::to_owned), certificate };
+        Ok(Accepted { stream, identity, revocation })
     }
 }
 

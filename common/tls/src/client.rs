@@ -54,6 +54,11 @@ impl ClientTls {
         ClientTls { names, ..self }
     }
 
+    /// The current settings, for a library that opens its own connections. They are not reloaded.
+    pub fn rustls_config(&self) -> ClientConfig {
+        self.config.get().0.clone()
+    }
+
     /// Performs the handshake with `server` (`host` or `host:port`), without a timeout. In TLS 1.3, a
     /// rejection of the client certificate may surface only at the first read.
     ///
@@ -66,7 +71,7 @@ impl ClientTls {
     {
         let host = self.server_name.as_deref().unwrap_or_else(|| host(server));
         let (mut config, validator) = (*self.config.get()).clone();
-        let verifier = ServerVerifier { validator, host: host.to_owned(), names: self.names };
+        let verifier = ServerVerifier { validator, host: Some(host.to_owned()), names: self.names };
         config.dangerous().set_certificate_verifier(Arc::new(verifier));
         // Used only for SNI. An IP address omits SNI, so it stands in for socket paths that are not DNS
         // names.
@@ -93,9 +98,8 @@ fn host(server: &str) -> &str {
     }
 }
 
-/// Builds the rustls configuration and the certificate validator. The configuration's verifier has an empty
-/// host, which no certificate matches; each connection makes its own verifier from the validator and its
-/// host.
+/// Builds the rustls configuration and the certificate validator. Each connection of a
+/// [`ClientTls`] makes its own verifier from the validator and its host.
 fn config(
     options: &TlsOptions,
     protocol: Protocol,
@@ -113,8 +117,7 @@ fn config(
     let validator =
         Validator::new(provider.clone(), (!options.insecure_skip_verify).then_some(trusted), rules);
     let validator = Arc::new(validator);
-    let verifier =
-        ServerVerifier { validator: validator.clone(), host: String::new(), names: NameCheck::AltNames };
+    let verifier = ServerVerifier { validator: validator.clone(), host: None, names: NameCheck::AltNames };
     let builder = builder.dangerous().with_custom_certificate_verifier(Arc::new(verifier));
     let own = match (&options.client_cert_file, &options.client_key_file) {
         (None, None) => (&options.cert_file, &options.key_file),

@@ -10,7 +10,7 @@
 //!
 //! `TlsOptions` holds file paths and verification rules, `ServerTls` accepts connections, and `ClientTls`
 //! opens them. Both check their files at every handshake and reload those that changed, so certificates,
-//! keys, CAs and revocation lists rotate without a restart; established connections are unaffected. If a
+//! keys, CAs and revocation lists rotate without a restart. Only a revocation reaches open connections. If a
 //! reload fails, perhaps on a partly written file, the previous state stays in use and the failure is logged
 //! and counted (`reloads`). The exception is a revocation list: while it is unreadable, every certificate is
 //! rejected.
@@ -40,7 +40,7 @@ mod suites;
 mod verify;
 mod x509;
 
-pub use accept::{Accepted, Identity, NamesOf, Rejected, ServerTls};
+pub use accept::{Accepted, ClientCertificate, Identity, NamesOf, Rejected, Revocation, ServerTls};
 pub use authority::{Authority, Issued, Subject};
 pub use client::{ClientTls, Protocol};
 pub use client_stream::ClientStream;

@@ -1,8 +1,9 @@
 //! Checks of the other side's certificate beyond chain verification.
 
-use crate::{TlsError, TlsOptions, load, messages, reload::Reloading, x509::Certificate};
-use rustls::Error;
-use std::{collections::HashSet, fmt};
+use crate::{Revocation, TlsError, TlsOptions, load, messages, reload::Reloading, x509::Certificate};
+use rustls::{Error, pki_types::CertificateDer};
+use std::{collections::HashSet, fmt, mem, sync::Arc};
+use tokio::sync::watch;
 
 /// Allowed names and revocations.
 pub(crate) struct Rules {
@@ -10,8 +11,12 @@ pub(crate) struct Rules {
     hostnames: Vec<String>,
     /// Serial numbers. They reload on their own, so that a problem with another file does not hold back a
     /// revocation.
-    revoked: Option<Reloading<HashSet<Vec<u8>>>>,
+    revoked: Option<Reloading<Serials>>,
+    /// The list as open connections know it.
+    announced: watch::Sender<Arc<Serials>>,
 }
+
+type Serials = HashSet<Vec<u8>>;
 
 /// etcd's message for a name that is not allowed.
 const NOT_ALLOWED: &str = "client certificate authentication failed";
@@ -27,7 +32,34 @@ impl Rules {
             common_names: options.allowed_cns.clone(),
             hostnames: options.allowed_hostnames.clone(),
             revoked: revoked.transpose()?,
+            announced: watch::Sender::default(),
         })
+    }
+
+    pub(crate) fn has_revocation_list(&self) -> bool {
+        self.revoked.is_some()
+    }
+
+    /// Publishes the list if it has changed. An unreadable list ends no connection.
+    pub(crate) fn announce_revocations(&self) {
+        if let Some(Ok(current)) = self.revoked.as_ref().map(Reloading::current) {
+            self.announced.send_if_modified(|known| !Arc::ptr_eq(&mem::replace(known, current), known));
+        }
+    }
+
+    /// Resolves when a certificate of `chain`, which has just passed [`Rules::check`], is announced as revoked.
+    pub(crate) fn revocation_of(&self, chain: &[CertificateDer<'_>]) -> Option<Revocation> {
+        self.revoked.as_ref()?;
+        // An older list may have a certificate that is valid again.
+        self.announce_revocations();
+        let mut announced = self.announced.subscribe();
+        let serials: Vec<_> =
+            chain.iter().flat_map(|der| Certificate::parse(der)).map(|it| it.serial).collect();
+        Some(Box::pin(async move {
+            if announced.wait_for(|list| serials.iter().any(|serial| list.contains(serial))).await.is_err() {
+                std::future::pending().await
+            }
+        }))
     }
 
     /// # Errors

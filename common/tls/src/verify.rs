@@ -195,8 +195,9 @@ impl ClientCertVerifier for ClientVerifier {
 #[derive(Debug)]
 pub(crate) struct ServerVerifier {
     pub(crate) validator: Arc<Validator>,
-    /// The name that was dialled. rustls' own type cannot hold every name that a certificate can.
-    pub(crate) host: String,
+    /// The name that was dialled. rustls' own type cannot hold every name that a certificate can, so
+    /// the name that rustls knows is used only without this one.
+    pub(crate) host: Option<String>,
     pub(crate) names: NameCheck,
 }
 
@@ -205,11 +206,12 @@ impl ServerCertVerifier for ServerVerifier {
         &self,
         end: &CertificateDer<'_>,
         chain: &[CertificateDer<'_>],
-        _: &ServerName<'_>,
+        server: &ServerName<'_>,
         _: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        self.validator.check(end, chain, Some((&self.host, self.names)), now)?;
+        let host = self.host.as_deref().map_or_else(|| server.to_str(), Into::into);
+        self.validator.check(end, chain, Some((&host, self.names)), now)?;
         Ok(ServerCertVerified::assertion())
     }
 

@@ -153,6 +153,23 @@ pub enum ConfigError {
     #[error("enabling feature gate LeaseCheckpointPersist requires enabling feature gate LeaseCheckpoint")]
     PersistWithoutCheckpoint,
 
+    /// Certificates are required, and no CA is named. The field is the flags' prefix: empty, or `peer-`.
+    #[error(
+        "--{0}client-cert-auth needs --{0}trusted-ca-file: without it, strangers' certificates would be accepted"
+    )]
+    CertAuthWithoutCa(&'static str),
+    /// Client certificates are required, no listener can check them, and other machines can reach `url`.
+    #[error(
+        "--client-cert-auth is set, but no listener checks certificates, so anybody could connect to {url}: listen \
+         on an https URL with --cert-file and --key-file, or remove --client-cert-auth"
+    )]
+    CertAuthWithoutTls { url: String },
+    /// Client certificates are required in a place that is not read, and other machines can reach `url`.
+    #[error(
+        "{place} has no effect, so anybody could connect to {url}: remove it, or set client-cert-auth and \
+         trusted-ca-file under client-transport-security in the file"
+    )]
+    CertAuthIgnored { place: String, url: String },
     /// The TLS version is neither `TLS1.2` nor `TLS1.3`.
     #[error("unexpected TLS version {0:?} (must be one of: TLS1.2, TLS1.3)")]
     UnknownTlsVersion(String),
@@ -203,6 +220,9 @@ pub enum ConfigError {
     /// The tracing sampling rate exceeds one million.
     #[error("{INVALID_TRACING}: (tracing sampling rate must be less than 1000000)")]
     SamplingRateTooHigh(i64),
+    /// The collector's address is a gRPC target of an unsupported kind.
+    #[error("--distributed-tracing-address must be HOST:PORT, dns:///HOST:PORT or unix:///PATH")]
+    TracingTarget,
     /// A flag of autopilot is set without `--autopilot`.
     #[error("--{0} has no effect without --autopilot")]
     NeedsAutopilot(&'static str),

@@ -80,6 +80,13 @@ fn at(line: u64, error: impl Into<Problem>) -> Located<Problem> {
     Located { line: Some(line), error: error.into() }
 }
 
+/// Whether `entry` enables `client-cert-auth`, in any spelling.
+fn asks_for_certificates(entry: &Entry) -> bool {
+    let is_off = matches!(&entry.node.yaml, Yaml::Scalar(value) if value.text.eq_ignore_ascii_case("false"));
+    let key = entry.key.to_ascii_lowercase().replace(['-', '_'], "");
+    key.ends_with("clientcertauth") && !key.contains("peer") && !is_off && !is_zero(&entry.node)
+}
+
 impl Reader<'_> {
     fn read(&mut self) -> Outcome {
         let document = yaml::parse(self.text, &mut self.budget);
@@ -157,6 +164,14 @@ impl Reader<'_> {
     }
 
     fn unknown(&mut self, key: &str, entry: &Entry) {
+        // The key may be in the wrong place, or its section misspelt.
+        let nested = if let Yaml::Map(entries) = &entry.node.yaml { &entries[..] } else { &[] };
+        if !key.to_ascii_lowercase().contains("peer")
+            && let Some(found) = nested.iter().chain([entry]).find(|entry| asks_for_certificates(entry))
+        {
+            let place = format!("{} at {}", found.key, location(self.name, Some(found.line)));
+            self.settings.ignored_cert_auth = Some(place);
+        }
         if self.warnings.len() > MAX_WARNINGS {
             return;
         }

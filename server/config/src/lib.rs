@@ -16,6 +16,7 @@
 //! setting both a flag and its variable is an error. Messages are etcd's wherever a script might match them.
 
 mod arguments;
+mod cert_auth;
 mod checks;
 mod cluster;
 mod cluster_error;
@@ -78,7 +79,7 @@ pub use paths::Locate;
 pub use peer_urls::{DnsRetry, compare_peer_urls};
 pub use raft::RaftConfig;
 pub use reference::{reference, sample};
-pub use secrets::shown_arguments;
+pub use secrets::{password_ranges, shown_arguments};
 pub use sections::{Section, decode_text, parse_sections};
 pub use security::{AuthConfig, SecurityConfig, TlsConfig, TlsOptions, TlsVersion};
 pub use storage::{AutoCompaction, StorageConfig};
@@ -187,7 +188,9 @@ impl Config {
         let mut settings = match &file {
             Some(path) => {
                 notices.extend(overridden::warnings(&settings, env, path));
-                file::load(Path::new(path), notices)?
+                let mut loaded = file::load(Path::new(path), notices)?;
+                loaded.ignored_cert_auth = loaded.ignored_cert_auth.or(overridden::cert_auth(&settings, env));
+                loaded
             }
             None => {
                 let on_command_line = settings.clone();
@@ -289,6 +292,7 @@ impl Config {
             notices: Vec::new(),
             empty_default_dir: None,
         };
+        cert_auth::check(&config, settings.ignored_cert_auth.as_deref())?;
         if config.datastore.endpoint.is_some() {
             config.auto_defrag = None;
             config.autopilot = None;

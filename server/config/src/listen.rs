@@ -29,9 +29,10 @@ pub struct ListenConfig {
     pub v2: bool,
     /// Whether `--enable-v2` was given. A cluster that was migrated from etcd needs that for its first v2 write.
     pub is_v2_requested: bool,
-    /// Allowed CORS origins; `*` allows all.
+    /// The origins of other web pages that may send requests; `*` allows all.
     pub cors: BTreeSet<String>,
-    /// Allowed `Host` headers of unencrypted HTTP requests; `*` or an empty set allows all.
+    /// Allowed `Host` headers of unencrypted HTTP requests; `*` allows all. If the set is empty, only
+    /// browsers are restricted, to the member's own names.
     pub host_whitelist: BTreeSet<String>,
 }
 

@@ -30,7 +30,7 @@ pub struct ObserveConfig {
 /// Distributed tracing settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TracingConfig {
-    /// Address of the OTLP collector.
+    /// Address of the OTLP collector: `HOST:PORT` or `unix:PATH`.
     pub address: String,
     /// The `service.name` of spans.
     pub service: String,
@@ -41,6 +41,17 @@ pub struct TracingConfig {
 }
 
 const MILLION: i64 = 1_000_000;
+
+/// The address that a gRPC target names.
+fn collector(target: &str) -> Result<String, ConfigError> {
+    let address = match target.split_once("://") {
+        None => Some(target.to_owned()),
+        Some(("unix", path)) => Some(format!("unix:{path}")),
+        Some(("dns" | "passthrough", rest)) => rest.strip_prefix('/').map(str::to_owned),
+        Some(_) => None,
+    };
+    address.ok_or(ConfigError::TracingTarget)
+}
 
 impl ObserveConfig {
     /// Fails if tracing is enabled with a sampling rate outside 0 to 1,000,000.
@@ -53,8 +64,9 @@ impl ObserveConfig {
         if enabled && rate > MILLION {
             return Err(ConfigError::SamplingRateTooHigh(rate));
         }
-        let tracing = enabled.then(|| TracingConfig {
-            address: settings.text("distributed-tracing-address").to_owned(),
+        let address = enabled.then(|| collector(settings.text("distributed-tracing-address"))).transpose()?;
+        let tracing = address.map(|address| TracingConfig {
+            address,
             service: settings.text("distributed-tracing-service-name").to_owned(),
             instance: settings.text("distributed-tracing-instance-id").to_owned(),
             samples_per_million: u32::try_from(rate).unwrap_or(0),

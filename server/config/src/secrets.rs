@@ -1,6 +1,7 @@
 //! Secret settings, which must appear neither in the log nor where the command line is reported.
 
-use std::{borrow::Cow, ops::Range};
+use oxetcd_gotext::os::shown_password_file;
+use std::{borrow::Cow, ops::Range, path::Path};
 
 /// Stands for a secret in a message.
 pub(super) const HIDDEN: &str = "***";
@@ -9,7 +10,8 @@ pub(super) const HIDDEN: &str = "***";
 pub(super) fn redacted<'a>(name: &str, value: &'a str) -> Cow<'a, str> {
     let name = name.trim_start_matches('-').to_ascii_lowercase().replace('_', "-");
     match value.split_once(':') {
-        _ if name.contains("password") && !name.ends_with("password-file") => HIDDEN.into(),
+        _ if name.ends_with("password-file") => shown_password_file(Path::new(value)),
+        _ if name.contains("password") => HIDDEN.into(),
         // Both are refused, but only after the command line was logged.
         _ if value.contains("AGE-SECRET-KEY-") => HIDDEN.into(),
         _ if name.ends_with("archive-url") && value.contains(['@', '?']) => HIDDEN.into(),
@@ -82,6 +84,26 @@ pub fn shown_arguments(arguments: &[String]) -> Vec<String> {
         previous = argument;
     }
     shown
+}
+
+/// The byte ranges of the passwords in `line`, a list of NUL-terminated arguments.
+pub fn password_ranges(line: &[u8]) -> Vec<Range<usize>> {
+    let arguments = || line.split(|byte| *byte == 0);
+    let texts: Vec<String> =
+        arguments().map(|argument| String::from_utf8_lossy(argument).into_owned()).collect();
+    let mut ranges = Vec::new();
+    let mut start = 0;
+    for (argument, shown) in arguments().zip(shown_arguments(&texts)) {
+        let kept = |part: Option<&str>| part.unwrap_or_default().as_bytes().to_vec();
+        let (before, after) = (kept(shown.split(HIDDEN).next()), kept(shown.rsplit(HIDDEN).next()));
+        if shown.contains(HIDDEN) && shown.as_bytes() != argument {
+            let rest = argument.strip_prefix(&before[..]).unwrap_or(argument);
+            let first = start + argument.len() - rest.len();
+            ranges.push(first..first + rest.strip_suffix(&after[..]).unwrap_or(rest).len());
+        }
+        start += argument.len() + 1;
+    }
+    ranges
 }
 
 #[cfg(test)]

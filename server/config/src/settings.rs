@@ -19,6 +19,8 @@ use std::{
 pub(super) struct Settings {
     values: HashMap<&'static str, Value>,
     given: BTreeSet<&'static str>,
+    /// Where `client-cert-auth` is set for clients without being read, if it is.
+    pub(super) ignored_cert_auth: Option<String>,
 }
 
 const IN_TABLE: &str = "only flags of the table are looked up";
@@ -34,7 +36,7 @@ impl Settings {
     /// The default settings of `flags`.
     pub(super) fn defaults_of(flags: impl Iterator<Item = &'static Flag>) -> Self {
         let default = |flag: &'static Flag| (flag.name, Settings::default_of(flag));
-        Settings { values: flags.map(default).collect(), given: BTreeSet::new() }
+        Settings { values: flags.map(default).collect(), given: BTreeSet::new(), ignored_cert_auth: None }
     }
 
     /// Parses `text` and sets the flag to it. After an error the flag keeps its value.

@@ -110,6 +110,10 @@ pub enum Error {
     /// and does so.
     #[error("there is no connection available")]
     Withdrawn,
+    /// A stream began before auth was enabled, or with a password that has changed since. Clients log in
+    /// again, and resume.
+    #[error("etcdserver: authentication was enabled or the password was changed; log in again")]
+    LoginEnded,
     /// The leadership transfer timed out.
     #[error("etcdserver: request timed out, leader transfer took too long")]
     TimeoutTransfer,
@@ -277,7 +281,7 @@ impl Error {
             ClusterVersionUnavailable | DowngradeInProgress | PermissionKept(_) => {
                 ErrorKind::FailedPrecondition
             }
-            NoLeader | Stopped | Unhealthy | V2SupportUnknown(_) => ErrorKind::Unavailable,
+            NoLeader | Stopped | Unhealthy | LoginEnded | V2SupportUnknown(_) => ErrorKind::Unavailable,
             Timeout | TimeoutLeaderFailed | TimeoutDisconnected | Withdrawn => ErrorKind::Unavailable,
             Storage(_) | Snapshot(_) | Spawn(_) | DatastoreUnavailable => ErrorKind::Unavailable,
             UnknownMethod | NotPrimary | TooManyRequests | TimeoutTransfer => ErrorKind::Unknown,

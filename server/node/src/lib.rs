@@ -38,7 +38,7 @@ mod tasks;
 mod tls;
 mod workers;
 
-pub use authz::{Context, Credentials, UserSlot};
+pub use authz::{Context, Credentials, Login, UserSlot};
 pub use autopilot::{PendingMember, Unreached, note_failure};
 pub use clock::unix_nanos;
 pub use error::{Error, ErrorKind};

@@ -134,6 +134,9 @@ impl Settings {
 
 /// `has_members_rights` says whether the findings were made as the member's user, with its mounts.
 fn judge(findings: Findings, has_members_rights: bool, report: &mut Report) {
+    for refusal in &findings.refusals {
+        report.add(Kind::Note, "access", *refusal);
+    }
     for (kind, errors) in [(Kind::Refusal, findings.errors), (Kind::Risk, findings.denied)] {
         for error in errors {
             let (kind, step) = match mentions(&error, &[Errno::ACCESS, Errno::ROFS]) {

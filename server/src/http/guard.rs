@@ -1,16 +1,16 @@
-//! CORS and host checks for browser requests.
+//! Origin and host checks for browser requests.
 //!
-//! Any web page can make a browser send requests to this machine. `--cors` lists the origins that may read
-//! the responses. `--host-whitelist` lists this server's host names, since a page's own domain can be
-//! repointed at a loopback address (DNS rebinding, CVE-2018-5702). With TLS the certificate check prevents
-//! that.
+//! Any web page can make a browser send requests to this machine, so a request from another origin is refused
+//! unless `--cors` allows that origin. A page can also repoint its own domain at this machine, and so become
+//! the same origin (DNS rebinding, CVE-2018-5702). With TLS the certificate check prevents that. Without TLS, a
+//! browser must call this server by a name that is known to be its own.
 
 use super::Text;
 use http::{HeaderMap, HeaderValue, Request, Response, StatusCode, header};
-use oxetcd_config::Config;
+use oxetcd_config::{Config, Url, parse_urls};
 use oxetcd_tls::Identity;
 use oxetcd_transport::server::redirect_to_clean_path;
-use std::{collections::BTreeSet, sync::Arc};
+use std::{collections::BTreeSet, net::IpAddr, sync::Arc};
 use tonic::body::Body;
 
 /// etcd's error for a gateway request whose certificate names a user.
@@ -26,26 +26,28 @@ const CORS: [(header::HeaderName, &str); 2] = [
 /// The allowed origins and host names.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Access {
-    /// Allowed origins; empty allows all.
-    pub(crate) origins: BTreeSet<String>,
-    /// Allowed host names; empty allows all.
-    pub(crate) hosts: BTreeSet<String>,
+    /// `--cors`.
+    origins: BTreeSet<String>,
+    /// `--host-whitelist`. If it is not empty, it binds programs too.
+    hosts: BTreeSet<String>,
+    /// The hosts of the advertised URLs, and of the listed origins.
+    own_hosts: Vec<String>,
 }
 
 impl Access {
-    /// Why a request that [borrows a certificate](Access::borrows_certificate) is refused.
-    pub(crate) const UNLISTED_ORIGIN: &str =
-        "with a client certificate, a foreign origin must be listed by name in --cors";
-
     pub(crate) fn of(config: &Config) -> Access {
-        Access { origins: config.listen.cors.clone(), hosts: config.listen.host_whitelist.clone() }
+        let origins = config.listen.cors.clone();
+        let listed: Vec<Url> = origins.iter().flat_map(|origin| parse_urls(origin)).flatten().collect();
+        let urls =
+            config.cluster.advertise_client.iter().chain(&config.cluster.advertise_peer).chain(&listed);
+        let own_hosts = urls.map(|url| url.host().to_ascii_lowercase()).collect();
+        Access { origins, hosts: config.listen.host_whitelist.clone(), own_hosts }
     }
 
     /// The response to a plain HTTP request on a client port, if its host name or its origin is not allowed.
     pub(crate) fn client_refusal<B>(&self, request: &Request<B>) -> Option<Text> {
-        self.host_refusal(request)
-            .or_else(|| self.certificate_refusal(request))
-            .or_else(|| self.foreign_write(request))
+        let by_origin = || self.origin_refusal(request).map(|why| Text::error(StatusCode::FORBIDDEN, why));
+        self.host_refusal(request).or_else(by_origin)
     }
 
     /// The response to a request on a peer or metrics port that must not be routed: a refusal or a redirect.
@@ -53,10 +55,7 @@ impl Access {
     /// Members and probes call these ports by names that `--host-whitelist` need not list, so only browsers
     /// are checked. A browser sends no `Origin` with a GET to its own page's host, but names itself.
     pub(crate) fn intercept<B>(&self, request: &Request<B>) -> Option<Response<Body>> {
-        let agent = request.headers().get(header::USER_AGENT);
-        let is_browser = request.headers().contains_key(header::ORIGIN)
-            || request.headers().contains_key(header::ACCEPT_LANGUAGE)
-            || agent.is_some_and(|agent| agent.as_bytes().starts_with(b"Mozilla/"));
+        let is_browser = request.headers().contains_key(header::ORIGIN) || resembles_browser(request);
         if is_browser && let Some(refusal) = self.client_refusal(request) {
             return Some(refusal.into_response());
         }
@@ -69,7 +68,11 @@ impl Access {
             return None;
         }
         let host = host_name(authority(request));
-        if allows(&self.hosts, host) {
+        let is_allowed = match self.hosts.is_empty() {
+            true => !self.may_be_rebound(request) || self.is_own_host(host),
+            false => self.hosts.contains(ANY) || self.hosts.contains(host),
+        };
+        if is_allowed {
             return None;
         }
         tracing::warn!(host, "rejecting HTTP request to prevent DNS rebinding attacks");
@@ -81,28 +84,53 @@ impl Access {
         Some(Text::error(StatusCode::MISDIRECTED_REQUEST, text))
     }
 
-    /// The response to a write or a WebSocket handshake from an origin that is neither this server nor
-    /// allowed. Browsers send both without a preflight, so CORS headers alone would not prevent them.
-    fn foreign_write<B>(&self, request: &Request<B>) -> Option<Text> {
-        let origin = foreign_origin(request)?;
-        let reads = request.method().is_safe() && !request.headers().contains_key(header::SEC_WEBSOCKET_KEY);
-        let allowed = reads || self.allows_any_origin() || self.lists(origin);
-        (!allowed).then(|| Text::error(StatusCode::FORBIDDEN, "this origin is not on the list of --cors"))
+    /// Whether the request may come from a page without TLS that `--cors` does not allow.
+    fn may_be_rebound<B>(&self, request: &Request<B>) -> bool {
+        let headers = request.headers();
+        // A page cannot set this header, and browsers send it only over TLS and to loopback names. So a reverse
+        // proxy has ended TLS.
+        if headers.contains_key("sec-fetch-mode") || self.origins.contains(ANY) {
+            return false;
+        }
+        match self.page_origin(request) {
+            Some(origin) => !origin.starts_with("https:") && !self.lists(origin),
+            // A page reads from its own host without an origin. It may change its `User-Agent`, and PowerShell
+            // has a browser's, but it cannot remove this header.
+            None => request.method().is_safe() && headers.contains_key(header::ACCEPT_LANGUAGE),
+        }
     }
 
-    /// Whether the request comes with a client certificate from a foreign origin that is not listed by name.
-    /// A browser presents its certificate for every page that it has open, so `*` does not count here.
-    pub(crate) fn borrows_certificate<B>(&self, request: &Request<B>) -> bool {
-        foreign_origin(request).is_some_and(|origin| has_certificate(request) && !self.lists(origin))
+    /// Whether no stranger's name server decides where `host` leads.
+    fn is_own_host(&self, host: &str) -> bool {
+        let host = host.trim_end_matches('.').to_ascii_lowercase();
+        host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
+            || host.rsplit('.').next() == Some("localhost")
+            || self.own_hosts.iter().any(|own| own.trim_end_matches('.') == host)
     }
 
-    /// The response to a request that [borrows a certificate](Access::borrows_certificate).
-    fn certificate_refusal<B>(&self, request: &Request<B>) -> Option<Text> {
-        self.borrows_certificate(request).then(|| Text::error(StatusCode::FORBIDDEN, Access::UNLISTED_ORIGIN))
+    /// The origin of the page that has sent the request, if it names one.
+    fn page_origin<'a, B>(&self, request: &'a Request<B>) -> Option<&'a str> {
+        let origin = request.headers().get(header::ORIGIN)?.to_str().unwrap_or_default();
+        // WebSocket libraries make an origin up. A page cannot change the headers of a handshake, so they tell
+        // the two apart. A list in `--cors` binds libraries too.
+        let is_library = request.headers().contains_key(header::SEC_WEBSOCKET_KEY)
+            && !resembles_browser(request)
+            && (self.origins.is_empty() || self.origins.contains(ANY));
+        (!is_library).then_some(origin)
     }
 
-    fn allows_any_origin(&self) -> bool {
-        self.origins.is_empty() || self.origins.contains(ANY)
+    /// Why the request's origin is refused, if it is neither this server nor allowed. Browsers send writes
+    /// and WebSocket handshakes without a preflight, so CORS headers alone would not prevent them.
+    pub(crate) fn origin_refusal<B>(&self, request: &Request<B>) -> Option<&'static str> {
+        let origin = self.page_origin(request)?;
+        if is_own_origin(request, origin) || self.lists(origin) {
+            None
+        } else if has_certificate(request) {
+            // A browser presents its certificate for every page that it has open, so `*` does not count.
+            Some("with a client certificate, a foreign origin must be listed by name in --cors")
+        } else {
+            (!self.origins.contains(ANY)).then_some("this origin is not on the list of --cors")
+        }
     }
 
     /// Whether `origin` is listed by name.
@@ -121,7 +149,7 @@ impl Access {
 
     /// The value of `Access-Control-Allow-Origin` for a request with `headers`.
     pub(crate) fn origin(&self, headers: &HeaderMap) -> Option<HeaderValue> {
-        if self.allows_any_origin() {
+        if self.origins.contains(ANY) {
             return Some(HeaderValue::from_static(ANY));
         }
         let origin = headers.get(header::ORIGIN)?;
@@ -137,10 +165,15 @@ impl Access {
     }
 }
 
-/// The request's `Origin`, unless it has none or that is this server.
-fn foreign_origin<B>(request: &Request<B>) -> Option<&str> {
-    let origin = request.headers().get(header::ORIGIN)?.to_str().unwrap_or_default();
-    let is_own = match request.headers().get("sec-fetch-site") {
+fn resembles_browser<B>(request: &Request<B>) -> bool {
+    let agent = request.headers().get(header::USER_AGENT);
+    request.headers().contains_key(header::ACCEPT_LANGUAGE)
+        || agent.is_some_and(|agent| agent.as_bytes().starts_with(b"Mozilla/"))
+}
+
+/// Whether `origin` is this server.
+fn is_own_origin<B>(request: &Request<B>, origin: &str) -> bool {
+    match request.headers().get("sec-fetch-site") {
         Some(site) => site == "same-origin",
         // Browsers send that header only over TLS and to loopback, and not all of them for WebSockets.
         None => {
@@ -149,12 +182,11 @@ fn foreign_origin<B>(request: &Request<B>) -> Option<&str> {
             // certificate only HTTPS is, because anybody on the network can forge a plain HTTP page.
             is("https") || is("http") && !has_certificate(request)
         }
-    };
-    (!is_own).then_some(origin)
+    }
 }
 
 fn has_certificate<B>(request: &Request<B>) -> bool {
-    request.extensions().get::<Arc<Identity>>().is_some_and(|identity| identity.has_cert)
+    request.extensions().get::<Arc<Identity>>().is_some_and(|identity| identity.certificate.is_some())
 }
 
 /// Compares two origins, ignoring default ports: browsers omit them, and `--cors` requires them.
@@ -170,10 +202,6 @@ fn same_origin(one: &str, other: &str) -> bool {
 fn authority<B>(request: &Request<B>) -> &str {
     let named = request.headers().get(header::HOST).and_then(|host| host.to_str().ok());
     request.uri().authority().map(|at| at.as_str()).or(named).unwrap_or("")
-}
-
-fn allows(list: &BTreeSet<String>, name: &str) -> bool {
-    list.is_empty() || list.contains(ANY) || list.contains(name)
 }
 
 /// A host without its port.
@@ -193,7 +221,7 @@ mod tests {
 
     fn access(origins: &[&str], hosts: &[&str]) -> Access {
         let set = |list: &[&str]| list.iter().map(ToString::to_string).collect();
-        Access { origins: set(origins), hosts: set(hosts) }
+        Access { origins: set(origins), hosts: set(hosts), ..Access::default() }
     }
 
     fn called(access: &Access, host: &str) -> bool {

@@ -11,6 +11,7 @@ mod health;
 mod leases;
 mod log_level;
 mod peer;
+mod peer_certificate;
 mod promote;
 mod raft;
 mod text;
@@ -31,6 +32,7 @@ pub(crate) use autopilot::WaitingHttp;
 pub(crate) use decode::Decode;
 pub(crate) use guard::Access;
 pub(crate) use health::check_all;
+pub(crate) use peer_certificate::PeerCertificates;
 pub(crate) use raft::PeerHttp;
 pub(crate) use text::Text;
 

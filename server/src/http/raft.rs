@@ -1,6 +1,6 @@
 //! The listener for peers: raft's own paths go to the transport, the rest to plain HTTP.
 
-use super::{Http, internal};
+use super::{Http, PeerCertificates, Text, internal};
 use hyper::{Request, body::Incoming};
 use oxetcd_node::peer_routes::{AUTOPILOT, LEASE_RENEW};
 use oxetcd_transport::server::{Account, Drained, Handler, Policy, Remote, ResponseFuture, boxed};
@@ -10,6 +10,7 @@ use tokio::{runtime::Handle, task::JoinSet};
 /// Serves other members.
 pub(crate) struct PeerHttp {
     pub(crate) http: Arc<Http>,
+    pub(crate) certificates: PeerCertificates,
     /// The runtime for all requests except raft messages, lease renewals and autopilot reports, which must
     /// not queue behind the others.
     pub(crate) workers: Handle,
@@ -23,7 +24,9 @@ impl Handler for PeerHttp {
         _: Option<Account>,
     ) -> ResponseFuture {
         // Raft's routes need these checks too: one CA often signs the certificates of members and browsers.
-        if let Some(response) = self.http.access.intercept(&request) {
+        let by_certificate =
+            || self.certificates.refusal(&self.http.member, &request).map(Text::into_response);
+        if let Some(response) = self.http.access.intercept(&request).or_else(by_certificate) {
             return Drained::serve(request, |_| boxed(async { response }));
         }
         let path = request.uri().path();

@@ -14,6 +14,7 @@ mod promotion;
 mod races;
 mod routes;
 mod self_check;
+mod streams;
 mod talk;
 mod tls;
 mod tokens;

@@ -281,7 +281,7 @@ async fn deleted_user_cannot_write() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_jwt_administers_until_its_password_changes_and_renews_leases_even_then() {
+async fn a_jwt_administers_until_its_password_changes() {
     let dir = tempfile::tempdir().expect("a directory");
     let secret = dir.path().join("secret");
     std::fs::write(&secret, "a secret").expect("written");
@@ -317,7 +317,7 @@ async fn a_jwt_administers_until_its_password_changes_and_renews_leases_even_the
     }
     let renewal = by(Some(&root), tokio_stream::once(pb::LeaseKeepAliveRequest { id }));
     let mut renewed = world.lease().lease_keep_alive(renewal).await.expect("a stream").into_inner();
-    assert_eq!(renewed.message().await.expect("renewed").expect("a response").ttl, 600);
+    assert_eq!(renewed.message().await.expect_err("refused").message(), OLD);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -131,3 +131,18 @@ async fn a_waiter_that_loses_its_permission_leaves_the_queue() {
         wait_for_version(&world, 4, 3).await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_waiter_whose_password_changes_leaves_the_queue() {
+    let world = World::new(&[]).await;
+    queue(&world, "root", 1).await;
+    let waiter = queue(&world, "part", 2).await;
+    let change = pb::AuthUserChangePasswordRequest {
+        name: "part".into(),
+        password: "new".into(),
+        ..Default::default()
+    };
+    world.auth().user_change_password(by(Some(&world.log_in("root").await), change)).await.unwrap();
+    assert!(waiter.await.unwrap().is_err());
+    wait_for_version(&world, 2, 0).await;
+}

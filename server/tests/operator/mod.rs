@@ -34,6 +34,7 @@ mod mutations;
 mod overload;
 mod packaged;
 mod panics;
+mod passwords;
 mod peers;
 mod priority;
 mod probes;

@@ -71,7 +71,7 @@ async fn answered(
         Method::GET | Method::HEAD => {
             let quorum = method == Method::GET && request.quorum();
             if request.wait() && !quorum {
-                return watch::watch(member, &request, account, closing);
+                return watch::watch(member, &request, (caller, key.to_owned()), account, closing);
             }
             if quorum {
                 // A read barrier suffices; no log entry is needed.

@@ -1,6 +1,6 @@
 //! The response to a `wait`: headers at once, then events.
 
-use crate::{JSON, PREFIX, body::build_charged, reply::put_headers};
+use crate::{DENIED, JSON, PREFIX, auth::Caller, body::build_charged, reply::put_headers};
 use bytes::Bytes;
 use futures::stream;
 use http_body_util::StreamBody;
@@ -28,6 +28,9 @@ impl Sink for Channel {
 /// An open watch. Dropping it unregisters it from the store.
 struct Watching {
     member: Node,
+    caller: Caller,
+    key: String,
+    recursive: bool,
     account: Option<Account>,
     id: Option<WatchId>,
     events: mpsc::Receiver<Arc<Event>>,
@@ -65,6 +68,10 @@ impl Watching {
             // After an empty response, clients poll again without knowing of the gap.
             return (!self.stream).then(|| Err(io::Error::other("the watch has missed changes")));
         };
+        // The caller may have lost its access since the watch began.
+        if !self.caller.may_use_key(&self.member, &self.key, self.recursive).await {
+            return Some(Err(io::Error::other(DENIED)));
+        }
         let encode = || std::future::ready(Ok(self.encode(&event)));
         let account = self.account.as_ref().filter(|account| account.is_congested());
         // The connection charges the frame, so the reservation only waits for room.
@@ -88,6 +95,7 @@ impl Watching {
 pub(super) fn watch(
     member: &Node,
     request: &Request,
+    (caller, key): (Caller, String),
     account: Option<Account>,
     closing: &CancellationToken,
 ) -> Result<Response<Body>, V2Error> {
@@ -98,6 +106,9 @@ pub(super) fn watch(
     let open = (stream && watch.id.is_none()).then_some(sender);
     let watching = Watching {
         member: member.clone(),
+        caller,
+        key,
+        recursive: request.recursive(),
         account: account.map(Account::detached),
         id: watch.id,
         events,

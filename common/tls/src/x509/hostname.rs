@@ -46,7 +46,7 @@ impl Certificate {
 
 /// Between valid host names, a leading `*` stands for one label and the host may end with a dot. Others must
 /// be equal.
-fn matches(pattern: &str, host: &str) -> bool {
+pub(crate) fn matches(pattern: &str, host: &str) -> bool {
     let relative = host.strip_suffix('.').unwrap_or(host);
     let parent = pattern.strip_prefix("*.");
     if !is_hostname(relative) || !is_hostname(parent.unwrap_or(pattern)) {

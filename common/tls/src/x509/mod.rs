@@ -27,3 +27,4 @@ pub(crate) use chain::Verifier;
 pub(crate) use crl::revoked_serials;
 pub(crate) use error::{HostnameError, ParseError, VerifyError};
 pub(crate) use extensions::Purpose;
+pub(crate) use hostname::matches;

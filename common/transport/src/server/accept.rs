@@ -4,15 +4,18 @@
 //! owners, and connections still open after a grace period are closed.
 
 use super::{
-    Account, Remote, Server, TlsClient, activity::Activity, connection::Connection, executor::Placements,
-    http1_only, listener::Listener, refusals::RefusalReason,
+    Account, Remote, Server, activity::Activity, connection::Connection, executor::Placements, http1_only,
+    listener::Listener, refusals::RefusalReason,
 };
-use futures::{FutureExt, future::BoxFuture};
+use futures::{
+    FutureExt,
+    future::{BoxFuture, maybe_done},
+};
 use hyper::{Request, Response, body::Incoming};
 use hyper_util::server::graceful::GracefulShutdown;
 use oxetcd_admission::Memory;
-use oxetcd_tls::{Accepted, ServerTls};
-use std::{convert::Infallible, future::Future, sync::Arc, time::Duration};
+use oxetcd_tls::{Accepted, Identity, ServerTls};
+use std::{convert::Infallible, future::Future, pin::pin, sync::Arc, time::Duration};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 use tonic::body::Body;
@@ -77,6 +80,9 @@ pub struct ConnectionLimits {
 /// How long a stopping listener waits for requests in flight.
 const GRACE: Duration = Duration::from_secs(5);
 
+/// How often a revocation list is checked for changes.
+const REVOCATION_INTERVAL: Duration = Duration::from_secs(1);
+
 /// Serves `listener` until `stop` is cancelled.
 pub fn serve<H: Handler>(
     listener: Listener,
@@ -105,9 +111,11 @@ fn serve_erased(listener: Listener, server: Arc<Server>, stop: CancellationToken
 
 async fn accept(listener: Listener, server: Arc<Server>, stop: CancellationToken) {
     let graceful = GracefulShutdown::new();
+    let mut revocations = pin!(announce_revocations(listener.tls.clone()));
     loop {
         let connection = tokio::select! {
             connection = listener.accept() => connection,
+            never = &mut revocations => match never {},
             () = stop.cancelled() => break,
         };
         let remote = connection.remote();
@@ -132,17 +140,16 @@ async fn accept(listener: Listener, server: Arc<Server>, stop: CancellationToken
             };
             match established {
                 Some(established) if !accepts_http2 => {
-                    let (stream, tls_client) = established.into_parts();
-                    stop.run_until_cancelled(http1_only::serve(server, stream, remote, tls_client).boxed())
+                    let (stream, identity) = established.into_parts();
+                    stop.run_until_cancelled(http1_only::serve(server, stream, remote, identity).boxed())
                         .await;
                 }
                 Some(Established::Plain(connection)) => {
                     server.serve_tracked(connection, remote, None, shutdown, activity).await
                 }
                 Some(Established::Secure(accepted)) => {
-                    let tls_client = TlsClient::of(&accepted);
-                    let stream = Box::new(accepted.stream);
-                    server.serve_tracked(stream, remote, Some(tls_client), shutdown, activity).await;
+                    let (stream, identity) = (Box::new(accepted.stream), Arc::new(accepted.identity));
+                    server.serve_tracked(stream, remote, Some(identity), shutdown, activity).await;
                 }
                 None => {}
             }
@@ -165,6 +172,15 @@ async fn accept(listener: Listener, server: Arc<Server>, stop: CancellationToken
     let _ = tokio::time::timeout(GRACE, graceful.shutdown()).await;
 }
 
+/// Keeps open connections informed of the revocation list.
+async fn announce_revocations(tls: Option<Arc<ServerTls>>) -> Infallible {
+    let Some(tls) = tls.filter(|tls| tls.has_revocation_list()) else { return std::future::pending().await };
+    loop {
+        tokio::time::sleep(REVOCATION_INTERVAL).await;
+        tls.announce_revocations();
+    }
+}
+
 /// A connection that is ready for HTTP.
 enum Established {
     Plain(Connection),
@@ -172,13 +188,10 @@ enum Established {
 }
 
 impl Established {
-    fn into_parts(self) -> (Box<dyn http1_only::Stream>, Option<TlsClient>) {
+    fn into_parts(self) -> (Box<dyn http1_only::Stream>, Option<Arc<Identity>>) {
         match self {
             Established::Plain(connection) => (Box::new(connection), None),
-            Established::Secure(accepted) => {
-                let tls_client = TlsClient::of(&accepted);
-                (Box::new(accepted.stream), Some(tls_client))
-            }
+            Established::Secure(accepted) => (Box::new(accepted.stream), Some(Arc::new(accepted.identity))),
         }
     }
 }
@@ -195,7 +208,9 @@ async fn establish(
         return Some(Established::Plain(connection));
     }
     let remote = connection.remote();
-    Some(Established::Secure(Box::new(server.handshake(&tls, connection, remote).await?)))
+    let mut accepted = server.handshake(&tls, connection, remote).await?;
+    accepted.stream.get_mut().0.revocation = accepted.revocation.take().map(maybe_done);
+    Some(Established::Secure(Box::new(accepted)))
 }
 
 /// Boxes a response future for [`Handler::handle`].

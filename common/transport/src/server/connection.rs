@@ -1,6 +1,8 @@
 //! An accepted connection, over TCP or a unix socket.
 
 use super::{Remote, descriptors::Permit};
+use futures::{FutureExt, future::MaybeDone};
+use oxetcd_tls::Revocation;
 use rustix::net::{RecvFlags, recv};
 use std::{
     io,
@@ -20,12 +22,10 @@ pub struct Connection {
     socket: Socket,
     remote: Remote,
     pub(super) permit: Option<Permit>,
+    /// Once this is done, all reads and writes fail. It lives here, so that it also covers a WebSocket, which
+    /// takes the connection away from the HTTP server.
+    pub(super) revocation: Option<MaybeDone<Revocation>>,
 }
-
-// Keeps `Connection` unwind-safe, as in earlier releases. No lock of the permit is held while a caller's code
-// runs.
-impl std::panic::UnwindSafe for Connection {}
-impl std::panic::RefUnwindSafe for Connection {}
 
 pub(super) enum Socket {
     Tcp(TcpStream),
@@ -46,7 +46,17 @@ impl From<UnixStream> for Socket {
 
 impl Connection {
     pub(super) fn new(socket: impl Into<Socket>, remote: Remote) -> Self {
-        Connection { socket: socket.into(), remote, permit: None }
+        Connection { socket: socket.into(), remote, permit: None, revocation: None }
+    }
+
+    /// Fails if the client's certificate is revoked, and otherwise wakes the task when it is.
+    fn check_certificate(&mut self, context: &mut Context<'_>) -> io::Result<()> {
+        match self.revocation.as_mut().is_some_and(|revocation| revocation.poll_unpin(context).is_ready()) {
+            true => {
+                Err(io::Error::new(io::ErrorKind::ConnectionAborted, "the client's certificate was revoked"))
+            }
+            false => Ok(()),
+        }
     }
 
     /// The client's address.
@@ -79,14 +89,16 @@ impl Connection {
     }
 }
 
-/// Evaluates an expression with the socket of either kind.
+/// Evaluates an expression with the socket of either kind, unless the client's certificate is revoked.
 macro_rules! with_socket {
-    ($self:ident, $socket:ident => $body:expr) => {
-        match &mut $self.get_mut().socket {
+    ($self:ident, $context:ident, $socket:ident => $body:expr) => {{
+        let connection = $self.get_mut();
+        connection.check_certificate($context)?;
+        match &mut connection.socket {
             Socket::Tcp($socket) => $body,
             Socket::Unix($socket) => $body,
         }
-    };
+    }};
 }
 
 impl AsyncRead for Connection {
@@ -95,13 +107,13 @@ impl AsyncRead for Connection {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        with_socket!(self, socket => Pin::new(socket).poll_read(context, buffer))
+        with_socket!(self, context, socket => Pin::new(socket).poll_read(context, buffer))
     }
 }
 
 impl AsyncWrite for Connection {
     fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        with_socket!(self, socket => Pin::new(socket).poll_write(context, bytes))
+        with_socket!(self, context, socket => Pin::new(socket).poll_write(context, bytes))
     }
 
     fn poll_write_vectored(
@@ -109,7 +121,7 @@ impl AsyncWrite for Connection {
         context: &mut Context<'_>,
         slices: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        with_socket!(self, socket => Pin::new(socket).poll_write_vectored(context, slices))
+        with_socket!(self, context, socket => Pin::new(socket).poll_write_vectored(context, slices))
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -117,18 +129,17 @@ impl AsyncWrite for Connection {
     }
 
     fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        with_socket!(self, socket => Pin::new(socket).poll_flush(context))
+        with_socket!(self, context, socket => Pin::new(socket).poll_flush(context))
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        with_socket!(self, socket => Pin::new(socket).poll_shutdown(context))
+        with_socket!(self, context, socket => Pin::new(socket).poll_shutdown(context))
     }
 }
 
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
     use super::*;
-    use futures::FutureExt;
     use tokio::{io::AsyncWriteExt, net::TcpSocket};
 
     #[tokio::test]

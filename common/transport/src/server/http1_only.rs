@@ -4,10 +4,11 @@
 //! So these connections speak only HTTP/1.1, which is enough for probes. Each serves one request, so that
 //! none outlasts the restriction.
 
-use super::{Remote, Server, TlsClient, headers::complete_headers};
+use super::{Remote, Server, headers::complete_headers};
 use futures::TryFutureExt;
 use hyper::{Request, body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
+use oxetcd_tls::Identity;
 use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncWrite};
 
@@ -21,11 +22,11 @@ pub(super) async fn serve(
     server: Arc<Server>,
     stream: Box<dyn Stream>,
     remote: Remote,
-    tls_client: Option<TlsClient>,
+    identity: Option<Arc<Identity>>,
 ) {
     let service = service_fn(move |mut request: Request<Incoming>| {
-        if let Some(tls_client) = &tls_client {
-            tls_client.attach(&mut request);
+        if let Some(identity) = &identity {
+            request.extensions_mut().insert(identity.clone());
         }
         (server.handler)(request, remote, None).map_ok(|mut response| {
             complete_headers(response.headers_mut(), false);

@@ -28,7 +28,6 @@ mod socket;
 pub mod streaming;
 pub mod tcp;
 pub mod timeout;
-mod tls_client;
 pub mod unary;
 
 pub use crate::limits::DEFAULT_PING_TIMEOUT;
@@ -47,7 +46,6 @@ pub use memory::{Account, BodyError, Charge, Exhausted, read_body};
 pub use refusals::refusal_counts;
 pub use remote::Remote;
 pub use routing::{is_grpc, redirect, redirect_to_clean_path};
-pub use tls_client::certificate_name;
 
 use crate::limits::{self, server::*};
 use activity::Activity;
@@ -67,7 +65,6 @@ use oxetcd_tls::{Identity, Rejected, ServerTls};
 use refusals::{RefusalLog, RefusalReason};
 use socket::Filtered;
 use std::{future::poll_fn, sync::Arc, task::Poll, time::Duration};
-use tls_client::TlsClient;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 type HandlerFn = Box<dyn Fn(Request<Incoming>, Remote, Option<Account>) -> ResponseFuture + Send + Sync>;
@@ -160,15 +157,14 @@ impl Server {
         identity: Option<Identity>,
         shutdown: Option<Watcher>,
     ) {
-        self.serve_tracked(stream, remote, identity.map(TlsClient::from), shutdown, Activity::new(false))
-            .await;
+        self.serve_tracked(stream, remote, identity.map(Arc::new), shutdown, Activity::new(false)).await;
     }
 
     async fn serve_tracked<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
         self: Arc<Self>,
         stream: S,
         remote: Remote,
-        tls_client: Option<TlsClient>,
+        identity: Option<Arc<Identity>>,
         shutdown: Option<Watcher>,
         activity: Activity,
     ) {
@@ -185,8 +181,8 @@ impl Server {
         let owed_flush = stream.owed_flush();
         let stream = HalfClose::new(stream, acquiring.clone());
         let service = hyper::service::service_fn(move |mut request: Request<Incoming>| {
-            if let Some(tls_client) = &tls_client {
-                tls_client.attach(&mut request);
+            if let Some(identity) = &identity {
+                request.extensions_mut().insert(identity.clone());
             }
             let account = account.as_ref().map(Account::for_call);
             arrivals.expect(

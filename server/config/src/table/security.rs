@@ -52,8 +52,13 @@ pub(super) const SECURITY: &[Flag] = &[
     flag("peer-crl-file", Text, "", "Certificate revocation list for peer certificates.")
         .at("PeerTLSInfo.CRLFile"),
     flag("cipher-suites", List, "", "Allowed TLS 1.2 cipher suites; by default all supported ones."),
-    flag("cors", Origins, "*", "Allowed CORS origins; * allows all."),
-    flag("host-whitelist", Set, "*", "Allowed Host headers of unencrypted HTTP requests; * allows all."),
+    flag("cors", Origins, "", "Origins of other web pages that may send requests; * allows all."),
+    flag(
+        "host-whitelist",
+        Set,
+        "",
+        "Allowed Host headers of unencrypted HTTP requests; * allows all. By default programs may use any, and browsers only IP addresses, localhost and advertised hosts.",
+    ),
     flag("tls-min-version", Text, "TLS1.2", "Minimum TLS version: TLS1.2 or TLS1.3."),
     flag("tls-max-version", Text, "", "Maximum TLS version: TLS1.2 or TLS1.3."),
 ];

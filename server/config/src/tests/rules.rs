@@ -28,7 +28,7 @@ fn no_flags_give_the_default_member() {
     assert_eq!(config.raft.request_timeout(), Duration::from_secs(7));
     assert_eq!(config.security.client.options.min_version, TlsVersion::V12);
     assert_eq!(config.member.backend, "auto");
-    assert!(config.listen.cors.contains("*"));
+    assert!(config.listen.cors.is_empty());
     assert_eq!(Config::default().cluster.initial, config.cluster.initial);
 }
 
@@ -275,4 +275,67 @@ fn the_initial_members_are_validated_for_a_new_cluster() {
         let expected = expected.map(str::to_owned).map_err(str::to_owned);
         assert_eq!(verify(args), expected, "{args:?}");
     }
+}
+
+#[test]
+fn client_cert_auth_that_would_admit_strangers_is_refused() {
+    let problem =
+        |loaded: Result<Config, crate::Exit>| loaded.err().map(|exit| reason(&exit)).unwrap_or_default();
+    let pair = "--cert-file=c --key-file=k";
+    for (urls, flags, expected) in [
+        (
+            "http://10.0.0.1:1",
+            format!("{pair} --client-cert-auth --trusted-ca-file=ca"),
+            "no listener checks",
+        ),
+        (
+            "https://10.0.0.1:1",
+            "--auto-tls --client-cert-auth --trusted-ca-file=ca".into(),
+            "no listener checks",
+        ),
+        ("https://127.0.0.1:1", format!("{pair} --client-cert-auth"), "needs --trusted-ca-file"),
+        (
+            "http://127.0.0.1:1",
+            "--listen-peer-urls=https://10.0.0.1:2 --peer-client-cert-auth".into(),
+            "needs --peer-trusted",
+        ),
+        ("http://127.0.0.1:1,unix://a:1", "--client-cert-auth".into(), ""),
+        (
+            "https://10.0.0.1:1,http://10.0.0.1:1",
+            format!("{pair} --client-cert-auth --trusted-ca-file=ca"),
+            "",
+        ),
+    ] {
+        let line = format!("--listen-client-urls={urls} --advertise-client-urls={urls} {flags}");
+        let problem = problem(load(&line.split(' ').collect::<Vec<_>>(), &[]));
+        assert!(problem.contains(expected) && problem.is_empty() == expected.is_empty(), "{line}: {problem}");
+    }
+
+    let open =
+        "listen-client-urls: https://0.0.0.0:1\nclient-transport-security: {cert-file: c, key-file: k}\n";
+    for (line, is_refused) in [
+        ("client-cert-auth: true", true),
+        ("client-transport-securty: {client_cert_auth: true}", true),
+        ("client-cert-auth: false", false),
+        ("peer-client-cert-auth: true", false),
+    ] {
+        assert_eq!(
+            problem(load_file(&format!("{open}{line}"))).contains(":3 has no effect"),
+            is_refused,
+            "{line}"
+        );
+    }
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, open).unwrap();
+    let flag = format!("--config-file={}", file.path().display());
+    assert!(problem(load(&[&flag, "--client-cert-auth"], &[])).contains("beside a configuration file"));
+    assert!(problem(load(&[&flag], &["ETCD_CLIENT_CERT_AUTH=true"])).contains("beside a configuration file"));
+    assert_eq!(problem(load(&[&flag], &["ETCD_CLIENT_CERT_AUTH=false"])), "");
+}
+
+#[test]
+fn a_collector_is_a_grpc_target() {
+    let exit =
+        load(&["--enable-distributed-tracing", "--distributed-tracing-address=http://a:1"], &[]).unwrap_err();
+    assert!(reason(&exit).contains("must be HOST:PORT"));
 }

@@ -12,8 +12,9 @@ use std::collections::BTreeSet;
 /// Name, type, default, variable and key of all flags of etcd, and of those it once had.
 const ETCD: &str = include_str!("etcd.tsv");
 
-/// Defaults that differ from etcd's: corruption checks are on unless the operator disables them.
-const ENABLED_BY_DEFAULT: [&str; 3] = ["corrupt-check-time", "CompactHashCheck", "InitialCorruptCheck"];
+/// Defaults that differ from etcd's: corruption and browsers are checked unless the operator disables that.
+const ENABLED_BY_DEFAULT: [&str; 5] =
+    ["corrupt-check-time", "CompactHashCheck", "InitialCorruptCheck", "cors", "host-whitelist"];
 
 struct Row {
     name: &'static str,

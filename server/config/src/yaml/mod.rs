@@ -61,8 +61,9 @@ pub(super) enum YamlError {
     Syntax(#[source] libyaml_safer::Error),
     #[error("a tag is followed by a comma instead of a value")]
     TagBeforeComma,
-    #[error("alias *{0} refers to an undefined or enclosing anchor")]
-    UnknownAnchor(String),
+    /// The alias is not named, because it may be a password that begins with an asterisk.
+    #[error("an alias refers to an undefined or enclosing anchor; quote a value that begins with *")]
+    UnknownAnchor,
     #[error("a key is empty, a list or a mapping")]
     InvalidKey,
     #[error("the merge key << takes a mapping or a list of mappings")]
@@ -144,7 +145,7 @@ impl Composer<'_> {
         let (anchor, yaml) = match event {
             EventData::Alias { anchor } => {
                 let node = self.anchors.get(&anchor).cloned().flatten();
-                return node.map(Some).ok_or_else(|| YamlError::UnknownAnchor(anchor).at(line));
+                return node.map(Some).ok_or_else(|| YamlError::UnknownAnchor.at(line));
             }
             EventData::Scalar { anchor, tag, value, plain_implicit, .. } => {
                 let yaml = scalar::resolve(value, tag.as_deref(), plain_implicit);

@@ -1,7 +1,7 @@
 //! The request context: everything that a handle gets beside the message.
 
 use super::{
-    Authorizer, Credentials,
+    Authorizer, Credentials, Login,
     identify::{current, root},
 };
 use crate::{Error, health::Retries};
@@ -19,9 +19,9 @@ use std::{sync::Arc, time::Duration};
 pub struct Context {
     /// `None` for a trusted caller.
     pub(crate) credentials: Option<Credentials>,
-    /// The user name set by [`Context::identified_as`]. If it is present, the credentials are not checked
+    /// The login set by [`Context::identified_as`]. If it is present, the credentials are not checked
     /// again.
-    pub(crate) identified: Option<Arc<str>>,
+    pub(crate) identified: Option<Arc<Login>>,
     pub(crate) client: Remote,
     pub(crate) span: Option<ParentSpan>,
     /// The connection's memory account. The user's name is recorded in it, for overload reports.
@@ -88,18 +88,33 @@ impl Context {
         Context { retries: Retries::Limited { remaining_ms }, ..self }
     }
 
-    /// Fixes the caller as `user`, even if the token later expires or is revoked. Each check still uses that
-    /// user's current permissions. The credentials must have passed a linearizable permission check as that
-    /// user.
+    /// Fixes the caller as the user of `login`, even if the token later expires. Each check still uses that
+    /// user's current permissions. The credentials must have passed a linearizable permission check since
+    /// `login` was made.
     #[must_use]
-    pub fn identified_as(self, user: &str) -> Self {
-        Context { identified: Some(user.into()), ..self }
+    pub fn identified_as(self, login: Login) -> Self {
+        Context { identified: Some(Arc::new(login)), ..self }
+    }
+
+    /// The login of the caller, who has been identified as `user`.
+    pub(crate) fn login(&self, authorizer: &Authorizer, user: &str) -> Login {
+        let new = || Login::new(&authorizer.machine(), user, self.token().is_some());
+        self.identified.as_deref().cloned().unwrap_or_else(new)
+    }
+
+    /// The user that the caller's certificate names while auth is enabled, unless a token takes precedence.
+    pub(crate) fn certificate_user(&self) -> Option<&str> {
+        let credentials = self.credentials.as_ref().filter(|credentials| credentials.token.is_none())?;
+        credentials.certificate.as_ref()?.common_name.as_deref()
     }
 
     /// The authenticated user; `None` for an anonymous caller, and while auth is disabled.
     pub(crate) async fn caller(&self, authorizer: &Authorizer) -> Result<Option<Caller>, Error> {
-        if let Some(user) = &self.identified {
-            return Ok(current(&authorizer.machine(), user));
+        if let Some(login) = &self.identified {
+            let machine = authorizer.machine();
+            // In this order, a password change in between outdates the caller's revision.
+            let caller = current(&machine, &login.user);
+            return if login.has_ended(&machine) { Err(AuthError::InvalidToken.into()) } else { Ok(caller) };
         }
         let Some(credentials) = &self.credentials else { return Ok(root(&authorizer.machine())) };
         let caller = authorizer.identify(credentials, self.retries).await?;
@@ -118,11 +133,11 @@ impl Context {
         authorizer.read_barrier(self.retries)
     }
 
-    /// As [`Context::caller`], but rejects anonymous callers while auth is enabled.
+    /// As [`Context::caller`], but rejects anonymous callers and revoked tokens while auth is enabled.
     pub(crate) async fn require_user(&self, authorizer: &Authorizer) -> Result<Option<Caller>, Error> {
         match self.caller(authorizer).await? {
             None if authorizer.machine().auth().is_enabled() => Err(AuthError::UserEmpty.into()),
-            caller => Ok(caller),
+            caller => Ok(self.reject_revoked_token(authorizer, caller.as_ref()).map(|()| caller)?),
         }
     }
 
@@ -161,7 +176,7 @@ impl Context {
 
     /// Rejects a JWT that may be older than its user's password. The error is the one after which etcd's
     /// clients log in again. A revoked simple token identifies no caller in the first place.
-    pub(crate) fn reject_revoked_token(
+    fn reject_revoked_token(
         &self,
         authorizer: &Authorizer,
         caller: Option<&Caller>,

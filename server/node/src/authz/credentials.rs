@@ -28,9 +28,10 @@ impl Credentials {
         // A header that is not text counts as an invalid token, not as a missing one.
         let token = token.map(|value| value.to_str().unwrap_or_default());
         let token = token.map(|token| token.strip_prefix("Bearer ").unwrap_or(token).to_owned());
-        let certificate = request.extensions().get::<Arc<Identity>>().filter(|identity| {
-            (identity.has_cert || identity.common_name.is_some()) && !headers.contains_key(GATEWAY_HEADER)
-        });
+        let certificate = request
+            .extensions()
+            .get::<Arc<Identity>>()
+            .filter(|identity| identity.certificate.is_some() && !headers.contains_key(GATEWAY_HEADER));
         Credentials { token, certificate: certificate.cloned(), seen: request.extensions().get().cloned() }
     }
 }
@@ -47,7 +48,7 @@ mod tests {
     use super::*;
 
     fn credentials(has_cert: bool, header: &str, value: &[u8]) -> Credentials {
-        let identity = Arc::new(Identity { has_cert, common_name: None });
+        let identity = Arc::new(Identity { certificate: has_cert.then(Default::default), common_name: None });
         let request = Request::builder().extension(identity).header(header, value);
         Credentials::from_request(&request.body(()).unwrap())
     }

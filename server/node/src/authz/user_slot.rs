@@ -1,6 +1,6 @@
 //! The caller's identity: recorded when its token is checked, read when the call has ended.
 
-use oxetcd_transport::server::certificate_name;
+use oxetcd_tls::Identity;
 use std::sync::{Arc, OnceLock};
 
 /// A slot for the user name, shared by the call and the code that authenticates it.
@@ -17,7 +17,8 @@ struct Noted {
 impl UserSlot {
     /// A slot that already holds the name of the certificate with which `request` came.
     pub fn for_request<B>(request: &http::Request<B>) -> UserSlot {
-        let certificate = certificate_name(request.extensions()).map(str::to_owned);
+        let identity = request.extensions().get::<Arc<Identity>>();
+        let certificate = identity.and_then(|it| it.certificate.as_ref()?.common_name()).map(str::to_owned);
         UserSlot(Arc::new(Noted { certificate, ..Noted::default() }))
     }
 

@@ -91,8 +91,6 @@ impl Leases<'_> {
     /// Renews a lease. Needs write permission on its keys. The TTL of an unknown lease is 0.
     pub async fn keep_alive(self, context: &Context, id: LeaseId) -> Result<LeaseKeepAliveResponse, Error> {
         let _span = spans::lease_renew(context.span.as_ref(), id);
-        // An administrator's revoked JWT still renews: the stream keeps the token with which it was opened,
-        // and a new password must not cost its client a lease.
         if let Some(caller) = context.require_user(self.authorizer).await? {
             self.check_keys(caller, id, Access::Write).await?;
         }
@@ -135,9 +133,6 @@ impl Leases<'_> {
             // keys that this member has not applied. So the keys in the response are checked again.
             let reader =
                 if caller.is_some() { caller.clone() } else { context.require_user(self.authorizer).await? };
-            if !response.keys.is_empty() {
-                context.reject_revoked_token(self.authorizer, reader.as_ref())?;
-            }
             let machine = self.reads.machine();
             let permissions = authz::permissions(&machine, reader);
             if permissions.admin().is_err() {
@@ -154,8 +149,7 @@ impl Leases<'_> {
         let caller = context.require_user(self.authorizer).await?;
         let client = Client::new(caller.as_ref(), context.client);
         let machine = self.reads.machine();
-        let is_revoked = context.reject_revoked_token(self.authorizer, caller.as_ref()).is_err();
-        let reader = caller.filter(|caller| is_revoked || machine.auth().may_administer(caller).is_err());
+        let reader = caller.filter(|caller| machine.auth().may_administer(caller).is_err());
         let items = {
             let book = machine.leases().lock();
             book.len() + if reader.is_some() { book.attached_len() } else { 0 }

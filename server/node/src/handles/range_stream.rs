@@ -81,6 +81,9 @@ impl Pager {
         }
         let page = page?;
         authz::check_unchanged(&self.reads.machine(), self.caller.as_ref())?;
+        if self.caller.is_none() && self.reads.machine().auth().is_enabled() {
+            return Err(oxetcd_auth::AuthError::UserEmpty.into());
+        }
         page.map(|page| Ok((self.response(page)?, self))).transpose()
     }
 

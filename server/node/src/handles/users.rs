@@ -7,6 +7,7 @@ use super::{
     WritePath, regrant,
     write::{entry, response, write},
 };
+use crate::authz::Login;
 use crate::{
     Error,
     authz::{Authorizer, Context},
@@ -204,6 +205,17 @@ impl Users<'_> {
     /// Whether `user` has the root role.
     pub fn is_admin(self, user: &Caller) -> bool {
         self.authorizer.machine().auth().may_administer(user).is_ok()
+    }
+
+    /// The login of the caller that `context` has identified as `user`: see [`Context::identified_as`].
+    pub fn login(self, context: &Context, user: &Caller) -> Login {
+        context.login(self.authorizer, &user.name)
+    }
+
+    /// Whether a user of this name exists and lacks the root role, while auth is enabled.
+    pub fn is_restricted(self, name: &str) -> bool {
+        self.authorizer.machine().auth().may_administer(&Caller::new(name, 0))
+            == Err(AuthError::PermissionDenied)
     }
 
     /// Whether `user` may write `key`.

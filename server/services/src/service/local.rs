@@ -74,10 +74,11 @@ impl LocalKv {
         let identify = || self.node.users().identify(self.context());
         for _ in 0..REPETITIONS {
             let caller = identify().await?;
+            let login = caller.as_ref().map(|caller| self.node.users().login(self.context(), caller));
             match request().await {
                 Ok(response) => {
-                    if let Some(caller) = caller {
-                        self.identified.get_or_init(|| self.context.clone().identified_as(&caller.name));
+                    if let Some(login) = login {
+                        self.identified.get_or_init(|| self.context.clone().identified_as(login));
                     }
                     return Ok(response);
                 }

@@ -1,8 +1,9 @@
 //! The checks that precede routing: host names, origins and unclean paths. Probes must pass all of them.
 
 use super::{
-    Caller, POST, World,
-    table::{Port, Protocol, Variant},
+    Caller, POST, World, subject,
+    table::{Port, Protocol, Variant, Verdict},
+    verdict,
     wire::Client,
 };
 use tokio::{
@@ -111,5 +112,57 @@ async fn probes_need_no_credentials_while_auth_is_enabled() {
             // The proxy's checks have short timeouts, which a busy machine can miss.
             crate::support::wait_until(&format!("{port:?} accepts {request:?}"), probe).await;
         }
+    }
+}
+
+#[tokio::test]
+async fn by_default_only_other_sites_and_rebound_names_are_refused() {
+    let world = World::start(false, &["--initial-advertise-peer-urls=http://member.example:2380"]).await;
+    let socket = Protocol::WebSocket;
+    for (protocol, headers, is_admitted) in [
+        // Programs: curl, PowerShell, Node's fetch, and WebSocket libraries.
+        (POST, "host: etcd.svc", true),
+        (GET, "host: etcd.svc; user-agent: Mozilla/5.0", true),
+        (GET, "host: etcd.svc; accept-language: *; sec-fetch-mode: cors", true),
+        (socket, "host: etcd.svc; origin: http://etcd.svc", true),
+        (socket, "host: etcd.svc; origin: http://localhost/", true),
+        // The console: at an address, on a forwarded port, at an advertised name, and behind TLS.
+        (POST, "host: [fd00::1]:2379; origin: http://[fd00::1]:2379", true),
+        (POST, "host: localhost:9; origin: http://localhost:9", true),
+        (POST, "host: Member.example:2379; origin: http://member.example:2379", true),
+        (POST, "origin: https://ops.example; sec-fetch-mode: cors; sec-fetch-site: same-origin", true),
+        // Other pages.
+        (POST, "origin: null", false),
+        (POST, "origin: http://127.0.0.1:9", false),
+        (socket, "origin: https://other.example; user-agent: Mozilla/5.0", false),
+        (socket, "host: other.example; origin: http://other.example; user-agent: Mozilla/5.0", false),
+        (GET, "host: other.example; accept-language: en; user-agent: curl", false),
+        (GET, "host: localhost.other.example; accept-language: en; x-forwarded-proto: https", false),
+    ] {
+        let path = if protocol == GET { "/version" } else { "/v3/auth/status" };
+        let mut client = world.client(Caller::Root, &world.http, path);
+        let pairs = headers.split("; ").filter_map(|header| header.split_once(": "));
+        client.headers.extend(pairs.map(|(name, value)| (name, value.to_owned())));
+        let response = client.send(protocol, path, "{}").await;
+        assert_eq!(verdict(path, &response) == Verdict::Admitted, is_admitted, "{headers}: {response}");
+        assert!(!response.contains("Access-Control"), "{headers}: {response}");
+    }
+}
+
+#[tokio::test]
+async fn no_user_cuts_off_a_member() {
+    let world = World::start(false, &[]).await;
+    let own_name = oxetcd_tls::certificate_name(&world.pki.path("peer.crt")).unwrap().unwrap();
+    for (name, hosts, expected) in [
+        ("user", &[][..], "403"),
+        ("user", &["localhost", "127.0.0.1"], "200"),
+        (&own_name, &[], "200"),
+        ("default", &[], "200"),
+    ] {
+        let add = format!(r#"{{"name":"{name}","password":"secret"}}"#);
+        world.client(Caller::Root, &world.http, "").send(POST, "/v3/auth/user/add", &add).await;
+        world.pki.issue(&world.pki.ca, "caller", &subject(name, hosts, false, 40));
+        let client = Client { tls: Some(world.pki.caller("caller")), ..Client::plain(&world.peer.tls) };
+        assert_eq!(status(&client.send(GET, "/members", "").await), expected, "{name} {hosts:?}");
     }
 }

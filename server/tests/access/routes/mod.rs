@@ -43,10 +43,11 @@ enum Caller {
     JwtOfOldPassword,
     ExpiredJwt,
     JwtOfOldUsers,
+    ReboundHost,
 }
 
 /// The callers of a member with simple tokens.
-const CALLERS: [Caller; 11] = [
+const CALLERS: [Caller; 12] = [
     Caller::Anonymous,
     Caller::BadToken,
     Caller::User,
@@ -58,6 +59,7 @@ const CALLERS: [Caller; 11] = [
     Caller::ForeignOriginWithCertificate,
     Caller::OwnOriginWithCertificate,
     Caller::RevokedSimpleToken,
+    Caller::ReboundHost,
 ];
 /// The callers that only a member with JWTs has.
 const JWT_CALLERS: [Caller; 3] = [Caller::JwtOfOldPassword, Caller::ExpiredJwt, Caller::JwtOfOldUsers];
@@ -189,6 +191,8 @@ impl World {
         self.set_up(POST, "/v3/auth/role/grant", grant).await;
         if is_ours() {
             self.set_up(PUT, "/v2/auth/users/root", r#"{"user":"root","password":"other"}"#).await;
+            let guest = r#"{"role":"guest","permissions":{"kv":{"read":["/*"],"write":["/*"]}}}"#;
+            self.set_up(PUT, "/v2/auth/roles/guest", guest).await;
             let user = r#"{"user":"user","password":"secret","roles":["guest"]}"#;
             self.set_up(PUT, "/v2/auth/users/user", user).await;
             self.set_up(PUT, "/v2/auth/enable", "").await;
@@ -220,6 +224,7 @@ impl World {
             Caller::UserCertificate => (None, Some("as-user"), None),
             Caller::RootCertificate => (None, Some("as-root"), None),
             Caller::ForeignOrigin => (root, None, foreign),
+            Caller::ReboundHost => (root, None, Some("http://rebound.example".to_owned())),
             Caller::ForeignOriginWithCertificate => (root, Some("as-"), foreign),
             Caller::OwnOriginWithCertificate => {
                 (root, Some("as-"), Some(format!("https://{}", listener.tls)))
@@ -232,7 +237,12 @@ impl World {
                 (Some(&*found.expect("a token").1), None, None)
             }
         };
-        let headers = [("authorization", authorization.map(str::to_owned)), ("origin", origin)];
+        let headers = [
+            ("authorization", authorization.map(str::to_owned)),
+            ("accept-language", origin.as_ref().map(|_| "en".to_owned())),
+            ("host", (caller == Caller::ReboundHost).then(|| "rebound.example".to_owned())),
+            ("origin", origin),
+        ];
         Client {
             address: if certificate.is_some() { &listener.tls } else { &listener.plain }.clone(),
             tls: certificate.map(|name| self.pki.caller(name)),
@@ -259,7 +269,8 @@ impl World {
 }
 
 fn verdict(path: &str, response: &str) -> Verdict {
-    const REFUSALS: [&str; 10] = [
+    const REFUSALS: [&str; 11] = [
+        "HTTP/1.1 421",
         "HTTP/1.1 401",
         "HTTP/1.1 403",
         "HTTP/1.1 400 Bad Request at the handshake",
@@ -300,8 +311,12 @@ fn expected(row: &Row, caller: Caller, variant: Option<Variant>) -> Option<Verdi
     let names_a_user = matches!(caller, Caller::UserCertificate | Caller::RootCertificate);
     let borrows_certificate = caller == Caller::ForeignOriginWithCertificate;
     let needs_tls = names_a_user || borrows_certificate || caller == Caller::OwnOriginWithCertificate;
-    let is_only_ours = borrows_certificate || JWT_CALLERS.contains(&caller) || variant.is_some();
-    if needs_tls && row.port == Port::Proxy || is_only_ours && !is_ours() {
+    let is_web_page = borrows_certificate || matches!(caller, Caller::ForeignOrigin | Caller::ReboundHost);
+    let is_user_at_peer = caller == Caller::UserCertificate && row.port == Port::Peer;
+    let is_only_ours = is_web_page || is_user_at_peer || JWT_CALLERS.contains(&caller) || variant.is_some();
+    // No browser speaks HTTP/2 without TLS.
+    let is_impossible = caller == Caller::ReboundHost && row.protocol == Protocol::Grpc;
+    if (needs_tls || is_web_page) && row.port == Port::Proxy || is_impossible || is_only_ours && !is_ours() {
         return None;
     }
     let is_gateway =

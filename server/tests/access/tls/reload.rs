@@ -1,13 +1,14 @@
-//! Reloading TLS files: new connections use the new files, and existing connections stay open.
+//! Reloading TLS files: new connections use the new files, and existing ones stay open unless revoked.
 
 use crate::{
     access::{
         pki::{Pki, data_dir, strs, subject},
-        talk::{channel, get, put, refusal},
+        talk::{LIMIT, channel, connect, get, put, refusal},
     },
     support::Server,
 };
 use oxetcd_tls::{Authority, TlsOptions};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 /// The value of a counter.
 async fn metric(to: &str, caller: &TlsOptions, name: &str) -> u64 {
@@ -69,12 +70,19 @@ async fn certificates_authorities_and_revocations_are_replaced() {
     let server = Server::start(&data_dir(&pki), &strs(&flags));
     let to = server.endpoint();
     let victim = pki.caller("revoked");
-    let standing = channel(to, &victim).await.expect("connected");
-    put(&standing, "a").await.expect("not revoked yet");
+    let standing = channel(to, &pki.caller("client")).await.expect("connected");
+    let revoked = channel(to, &victim).await.expect("connected");
+    put(&revoked, "a").await.expect("not revoked yet");
+    let mut idle = connect(to, &victim, oxetcd_tls::Protocol::Http1).await.expect("connected");
+    idle.write_all(b"GET /v2/keys/k?wait=true HTTP/1.1\r\nHost: a\r\n\r\n").await.expect("sent");
+    idle.flush().await.expect("sent");
+    idle.read_u8().await.expect("the watch has begun");
 
-    // A revocation affects only new connections.
+    // A revocation ends only the connections of that certificate.
     pki.write("crl.pem", &pki.ca.revoke(&[crate::access::pki::REVOKED]).expect("a list"));
     assert_eq!(refusal(to, &victim).await, "remote error: tls: bad certificate");
+    let _ = tokio::time::timeout(LIMIT, idle.read_to_end(&mut Vec::new())).await.expect("closed");
+    put(&revoked, "b").await.expect_err("closed");
     put(&standing, "b").await.expect("the connection stands");
 
     // Trust a new CA together with the old one, then alone.

@@ -247,7 +247,8 @@ impl Store<'_> {
             return refused(409, "No root user available, please create one");
         }
         if self.role(super::model::GUEST).is_err() {
-            self.create_role(&Role::of_all(super::model::GUEST)).await?;
+            // etcd lets this role, which anonymous callers have, read and write all keys.
+            self.create_role(&Role { role: super::model::GUEST.to_owned(), ..Role::default() }).await?;
         }
         Ok(self.put(Path::Enabled, &true, true).await?)
     }

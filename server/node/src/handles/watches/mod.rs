@@ -233,6 +233,10 @@ impl WatchStream {
                     self.ended = true;
                     return Poll::Ready(Some(Err(Error::Stopped)));
                 }
+                Poll::Ready(0) if self.session.permissions.has_login_ended() && !self.ended => {
+                    self.ended = true;
+                    return Poll::Ready(Some(Err(Error::LoginEnded)));
+                }
                 Poll::Ready(0) if self.session.is_redirected.swap(false, Ordering::SeqCst) => {
                     return Poll::Ready(Some(Err(Error::Withdrawn)));
                 }
@@ -258,7 +262,7 @@ impl WatchStream {
 
     /// Moves `batch` to `self.replies`, without the replies whose watchers have lost their permission.
     fn admit(&mut self, mut batch: Vec<WatchReply>) {
-        let Session { stream, taken, permissions, .. } = &*self.session;
+        let Session { queue, stream, taken, permissions, .. } = &*self.session;
         taken.notify_one();
         permissions.recheck(stream);
         batch.retain(|reply| {
@@ -268,6 +272,9 @@ impl WatchStream {
             }
             allowed
         });
+        if permissions.has_login_ended() {
+            queue.close();
+        }
         if batch.iter().any(|reply| matches!(reply.body, ReplyBody::Created)) {
             self.lookups.lag.reset();
         }

@@ -5,10 +5,13 @@
 //! The second check is the one that guarantees safety: a permission change precedes later events in the log,
 //! so a task that holds such an event sees the change too, and events queued for a cancelled watcher are
 //! dropped. Only the watchers of users whose rights have changed are checked.
+//!
+//! When auth is enabled under an anonymous watcher, or the password of the stream's user changes, the whole
+//! stream ends instead. Its client may have valid credentials, and would not resume a cancelled watcher.
 
 use crate::{
     Error, ErrorKind,
-    authz::{self, Authorizer, Context},
+    authz::{self, Authorizer, Context, Login},
 };
 use oxetcd_api::{KeyRange, etcdserverpb::WatchCreateRequest};
 use oxetcd_auth::{AuthError, Caller};
@@ -19,7 +22,7 @@ use std::{
     collections::{HashMap, hash_map::Entry},
     sync::{
         Arc,
-        atomic::{AtomicU64, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
 };
 
@@ -29,6 +32,7 @@ pub(super) struct Permissions {
     watchers: Mutex<Watchers>,
     /// The [`auth_state`] at the last check.
     checked: AtomicU64,
+    has_login_ended: AtomicBool,
 }
 
 #[derive(Default)]
@@ -40,10 +44,10 @@ struct Watchers {
     /// The ids of watchers that have ended, until the client has been notified. An id may be in `allowed`
     /// again meanwhile.
     ending: HashMap<i64, Ending>,
-    /// Whether a watcher was created while auth was disabled.
+    /// Whether a watcher was created while auth was disabled, by a client whose certificate names no user.
     has_anonymous: bool,
-    /// The first watcher's user, with its password's hash at that time; `None` if it had no password.
-    login: Option<(String, Vec<u8>)>,
+    /// The login with which the first authorized watcher was created.
+    login: Option<Login>,
 }
 
 /// The watchers that have had one id, and whose last replies are still queued.
@@ -92,7 +96,12 @@ struct CancelReason(Error);
 
 impl Permissions {
     pub(super) fn new(authorizer: Arc<Authorizer>) -> Self {
-        Permissions { authorizer, watchers: Mutex::default(), checked: AtomicU64::new(0) }
+        Permissions {
+            authorizer,
+            watchers: Mutex::default(),
+            checked: AtomicU64::new(0),
+            has_login_ended: AtomicBool::new(false),
+        }
     }
 
     /// Creates a watcher if the caller may read its range, and returns its id.
@@ -110,6 +119,8 @@ impl Permissions {
         let machine = self.authorizer.machine();
         let before = auth_state(&machine);
         let mut authorized = None;
+        let login =
+            caller.as_ref().ok().and_then(Option::as_ref).map(|it| context.login(&self.authorizer, &it.name));
         // Held until the watcher is registered here, or the sending half could miss it.
         let mut watchers = self.watchers.lock();
         // The hub refuses a request that is malformed, or whose id is in use.
@@ -117,23 +128,28 @@ impl Permissions {
         let created = stream.create_watcher_if(request, |range| {
             let checked = caller.and_then(|caller| {
                 may_watch(&machine, caller.as_ref(), range)?;
-                authorized = caller.map(|caller| (caller.name, range.clone()));
+                let user = caller
+                    .map(|caller| caller.name)
+                    .or_else(|| context.certificate_user().map(str::to_owned));
+                authorized = user.map(|user| (user, range.clone()));
                 Ok(())
             });
             checked.inspect_err(|error| refusal = error.kind()).map_err(CancelReason)
         });
         let id = created.ok_or(refusal)?;
-        let Some((user, range)) = authorized else {
-            watchers.has_anonymous = true;
-            return Ok(id);
-        };
-        if watchers.users.is_empty() {
-            watchers.login = machine.auth().password_of(&user).ok().map(|(hash, _)| (user.clone(), hash));
+        watchers.login = watchers.login.take().or(login);
+        match authorized {
+            Some((user, range)) => {
+                watchers.users.entry(user.clone()).or_default();
+                watchers.allowed.insert(id, (user, range));
+            }
+            None => watchers.has_anonymous = true,
         }
-        watchers.users.entry(user.clone()).or_default();
-        watchers.allowed.insert(id, (user, range));
         // The permission may have been revoked between the check and the creation.
-        if auth_state(&self.authorizer.machine()) != before || !is_auth_enabled(before) {
+        if auth_state(&self.authorizer.machine()) != before
+            || !is_auth_enabled(before)
+            || watchers.has_anonymous
+        {
             for checked in watchers.users.values_mut() {
                 *checked = None;
             }
@@ -168,16 +184,13 @@ impl Permissions {
         }
         // A client with a password logs in again. But clientv3 can be given a JWT instead, and then has
         // nothing else.
-        let can_log_in = self.authorizer.logins().are_simple()
-            && watchers
-                .login
-                .as_ref()
-                .is_some_and(|(user, known)| auth.password_of(user).is_ok_and(|(hash, _)| hash == *known));
+        let can_log_in =
+            self.authorizer.logins().are_simple() && watchers.login.as_ref().is_some_and(Login::has_password);
         let is_valid = |token| {
             let caller = self.authorizer.user_of(token);
             caller.is_some_and(|caller| caller.revision >= auth.revision())
         };
-        !watchers.has_anonymous && (can_log_in || token.is_none_or(is_valid))
+        can_log_in || token.is_none_or(is_valid)
     }
 
     /// Cancels the watchers whose users have lost their permission, if users or roles have changed.
@@ -190,7 +203,11 @@ impl Permissions {
     fn recheck_all(&self, stream: &Stream, watchers: &mut Watchers) {
         let machine = self.authorizer.machine();
         let state = auth_state(&machine);
-        let Watchers { allowed, users, ending, .. } = watchers;
+        let Watchers { allowed, users, ending, has_anonymous, login } = watchers;
+        if is_auth_enabled(state) && *has_anonymous || login.as_ref().is_some_and(|it| it.has_ended(&machine))
+        {
+            self.has_login_ended.store(true, Ordering::Release);
+        }
         for (user, checked) in users.iter_mut().filter(|_| is_auth_enabled(state)) {
             // A deleted user counts as revision 0, which differs from every revision that it had.
             let revision = Some(machine.auth().rights_revision(user).unwrap_or(0));
@@ -212,8 +229,16 @@ impl Permissions {
         self.checked.store(state, Ordering::Release);
     }
 
+    /// Whether the stream must end, and send nothing more. Call [`Permissions::recheck`] first.
+    pub(super) fn has_login_ended(&self) -> bool {
+        self.has_login_ended.load(Ordering::Acquire)
+    }
+
     /// Whether a queued reply may be sent. Call [`Permissions::recheck`] first.
     pub(super) fn allows(&self, reply: &WatchReply) -> bool {
+        if self.has_login_ended() {
+            return false;
+        }
         let mut watchers = self.watchers.lock();
         let Watchers { allowed, ending, .. } = &mut *watchers;
         // Replies are in order, so this one belongs to the id's present watcher only if no earlier one is

@@ -87,6 +87,9 @@ impl RequestLoop {
                     #[cfg(feature = "failpoints")]
                     crate::overload::background::failpoint("beforeWatchPermissionCheck").await;
                     permissions.recheck(stream);
+                    if permissions.has_login_ended() {
+                        return queue.close();
+                    }
                 }
                 () = self.done.cancelled() => return,
                 () = closing.cancelled() => return queue.close(),
