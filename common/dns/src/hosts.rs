@@ -49,10 +49,8 @@ pub(crate) fn query(host: &str) -> io::Result<Query<Vec<SocketAddr>>> {
 /// An absolute name keeps its dot, so that no search domain is appended; as in Go, and unlike in the C
 /// library, the hosts file still applies to it.
 fn ask_system(host: &str) -> Result<Vec<SocketAddr>, Failure> {
-    // On Windows the path is not the hosts file, and any user could create it.
-    if cfg!(unix) && host.ends_with('.') {
-        let listed =
-            in_hosts_file(&String::from_utf8_lossy(&std::fs::read(HOSTS_FILE).unwrap_or_default()), host);
+    if host.ends_with('.') {
+        let listed = in_hosts_file(&hosts_file(), host);
         if !listed.is_empty() {
             return Ok(listed.into_iter().map(|ip| (ip, 0).into()).collect());
         }
@@ -65,13 +63,31 @@ fn ask_system(host: &str) -> Result<Vec<SocketAddr>, Failure> {
     })
 }
 
+/// The text of the hosts file. As in the C library, a byte that is not UTF-8 affects no other line.
+fn hosts_file() -> String {
+    // On Windows the path is not the hosts file, and any user could create it.
+    let bytes = if cfg!(unix) { std::fs::read(HOSTS_FILE).unwrap_or_default() } else { Vec::new() };
+    String::from_utf8_lossy(&bytes).into_owned()
+}
+
+/// Each address in a hosts file with each of its names, without a trailing dot.
+fn entries(hosts: &str) -> impl Iterator<Item = (IpAddr, &str)> {
+    hosts.lines().flat_map(|line| {
+        let mut words = line.split('#').next().unwrap_or_default().split_whitespace();
+        let address: Option<IpAddr> = words.next().and_then(|word| word.parse().ok());
+        words.filter_map(move |name| Some((address?, name.trim_end_matches('.'))))
+    })
+}
+
 fn in_hosts_file(hosts: &str, name: &str) -> Vec<IpAddr> {
-    let is_name = |word: &str| word.trim_end_matches('.').eq_ignore_ascii_case(name.trim_end_matches('.'));
-    let address = |line: &str| {
-        let mut words = line.split('#').next()?.split_whitespace();
-        words.next()?.parse().ok().filter(|_| words.any(is_name))
-    };
-    hosts.lines().filter_map(address).collect()
+    let named = entries(hosts).filter(|(_, listed)| listed.eq_ignore_ascii_case(name.trim_end_matches('.')));
+    named.map(|(address, _)| address).collect()
+}
+
+/// The names that the hosts file gives `address`.
+#[cfg(feature = "resolver")]
+pub(crate) fn listed_names(address: IpAddr) -> Vec<String> {
+    entries(&hosts_file()).filter(|(listed, _)| *listed == address).map(|(_, name)| name.to_owned()).collect()
 }
 
 #[cfg(test)]

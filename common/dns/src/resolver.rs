@@ -1,5 +1,6 @@
-//! SRV and reverse lookups.
+//! SRV and reverse lookups, by the rules of resolv.conf(5).
 
+mod exchange;
 #[cfg(unix)]
 pub(crate) mod system;
 
@@ -7,29 +8,36 @@ use crate::{
     cache::Failure,
     service::{Place, order},
 };
-use hickory_resolver::{
-    NameServerPool, PoolContext, TlsConfig, TokioResolver,
-    config::{NameServerConfig, ResolverConfig, ResolverOpts},
-    net::{DnsHandle, NetError, RetryDnsHandle, runtime::TokioRuntimeProvider, xfer::FirstAnswer},
-    proto::{
-        op::{DnsRequestOptions, Query},
-        rr::{Name, RData, RecordType, rdata::SRV},
-    },
+use hickory_proto::{
+    op::{Edns, Message, Query, ResponseCode},
+    rr::{Name, RData, RecordType, rdata::SRV},
 };
 use std::{
+    io,
     net::{IpAddr, SocketAddr},
-    sync::Arc,
+    time::Duration,
 };
 
 /// The longest CNAME chain that is followed.
 const ALIASES_MAX: usize = 8;
+/// The largest UDP response that is asked for with EDNS. It needs no IP fragments.
+const EDNS_BYTES: u16 = 1232;
 
 /// A DNS resolver.
 #[derive(Clone, Debug)]
 pub struct Resolver {
-    config: ResolverConfig,
-    options: ResolverOpts,
-    server: SocketAddr,
+    /// At least one.
+    servers: Vec<SocketAddr>,
+    /// The domains that complete a relative name.
+    search: Vec<Name>,
+    /// A name with at least this many dots is first tried as it is.
+    ndots: u32,
+    /// For each question to each server.
+    timeout: Duration,
+    /// How often the list of servers is gone through.
+    attempts: u32,
+    has_edns: bool,
+    only_tcp: bool,
 }
 
 /// A failed lookup.
@@ -47,12 +55,15 @@ pub struct LookupError {
 impl Resolver {
     /// A resolver that queries only `server`.
     pub fn asking(server: SocketAddr) -> Self {
-        let mut name_server = NameServerConfig::udp_and_tcp(server.ip());
-        for connection in &mut name_server.connections {
-            connection.port = server.port();
+        Resolver {
+            servers: vec![server],
+            search: Vec::new(),
+            ndots: 1,
+            timeout: Duration::from_secs(5),
+            attempts: 2,
+            has_edns: false,
+            only_tcp: false,
         }
-        let config = ResolverConfig::from_name_servers(vec![name_server]);
-        Resolver { config, options: ResolverOpts::default(), server }
     }
 
     /// The targets of a service, in order of preference.
@@ -61,12 +72,18 @@ impl Resolver {
     /// When no name server responds, or there is no such record.
     pub async fn places(&self, service: &str, domain: &str) -> Result<Vec<Place>, LookupError> {
         let name = format!("_{service}._tcp.{domain}");
-        let failed = |reason| LookupError { name: name.clone(), server: self.server, reason };
+        let failed = |reason| LookupError { name: name.clone(), server: self.servers[0], reason };
         // Like Go, this allows underscores anywhere.
         let parsed = Name::from_str_relaxed(&name).map_err(|error| failed(error.to_string()))?;
         let mut failure = None;
         for candidate in self.candidates(parsed) {
-            match self.records(candidate).await {
+            let places = |records: Vec<RData>| -> Vec<Place> {
+                records
+                    .iter()
+                    .filter_map(|data| if let RData::SRV(record) = data { Some(place(record)) } else { None })
+                    .collect()
+            };
+            match self.records(candidate, RecordType::SRV).await.map(places) {
                 Ok(places) if places.is_empty() => {}
                 Ok(mut places) => {
                     order(&mut places, &mut rand::rng());
@@ -83,47 +100,54 @@ impl Resolver {
         if name.is_fqdn() {
             return vec![name];
         }
-        let config = &self.config;
         let root = Name::root();
-        let mut suffixes: Vec<&Name> = config.search().iter().collect();
-        suffixes.extend(config.domain().filter(|_| config.search().is_empty()));
-        let has_enough_dots = usize::from(name.num_labels()) > self.options.ndots;
+        let mut suffixes: Vec<&Name> = self.search.iter().collect();
+        let has_enough_dots = u32::from(name.num_labels()) > self.ndots;
         suffixes.insert(if has_enough_dots { 0 } else { suffixes.len() }, &root);
         suffixes.into_iter().filter_map(|suffix| name.clone().append_domain(suffix).ok()).collect()
     }
 
-    /// The SRV records of a name or of its alias. The library's own lookup drops those that come in one
-    /// response with a CNAME, so this reads the responses itself.
-    async fn records(&self, mut name: Name) -> Result<Vec<Place>, NetError> {
-        let servers = self.config.name_servers().to_vec();
-        let options = &self.options;
-        let context = Arc::new(PoolContext::new(options.clone(), TlsConfig::new()?));
-        let pool = NameServerPool::from_config(servers, context, TokioRuntimeProvider::default());
-        let client = RetryDnsHandle::new(pool, options.attempts);
-        let mut request = DnsRequestOptions::default();
-        (request.recursion_desired, request.use_edns) = (true, options.edns0);
+    /// The records of one type of a name or of its alias; none if the name does not exist.
+    async fn records(&self, mut name: Name, kind: RecordType) -> io::Result<Vec<RData>> {
         for _ in 0..ALIASES_MAX {
-            let response =
-                match client.lookup(Query::query(name, RecordType::SRV), request).first_answer().await {
-                    Err(error) if error.is_no_records_found() => break,
-                    response => response?,
-                };
-            let mut places = Vec::new();
-            let mut alias = None;
-            for record in &response.answers {
-                match &record.data {
-                    RData::SRV(record) => places.push(place(record)),
-                    RData::CNAME(target) => alias = Some(&target.0),
-                    _ => {}
-                }
-            }
+            let answers =
+                self.ask(Query::query(name, kind)).await?.answers.into_iter().map(|record| record.data);
+            let (found, others): (Vec<_>, Vec<_>) = answers.partition(|data| data.record_type() == kind);
+            let alias = others
+                .into_iter()
+                .rev()
+                .find_map(|data| if let RData::CNAME(target) = data { Some(target.0) } else { None });
             match alias {
                 // A server that does not recurse leaves the alias to us.
-                Some(alias) if places.is_empty() => name = alias.clone(),
-                _ => return Ok(places),
+                Some(alias) if found.is_empty() => name = alias,
+                _ => return Ok(found),
             }
         }
         Ok(Vec::new())
+    }
+
+    /// Asks one server after another, until one answers or says that the name does not exist. A fallback that
+    /// does not know the site's names must not overrule the server before it.
+    async fn ask(&self, query: Query) -> io::Result<Message> {
+        let mut failure = None;
+        for server in (0..self.attempts).flat_map(|_| &self.servers) {
+            let mut question = Message::query();
+            question.metadata.recursion_desired = true;
+            question.add_query(query.clone());
+            if self.has_edns {
+                question.edns.insert(Edns::new()).set_max_payload(EDNS_BYTES);
+            }
+            let asked =
+                tokio::time::timeout(self.timeout, exchange::ask(*server, &question, self.only_tcp)).await;
+            let error = match asked {
+                Ok(Ok(response)) if is_conclusive(&response) => return Ok(response),
+                Ok(Ok(_)) => io::Error::other("server misbehaving"),
+                Ok(Err(error)) => error,
+                Err(_) => io::Error::new(io::ErrorKind::TimedOut, "i/o timeout"),
+            };
+            failure.get_or_insert(error);
+        }
+        Err(failure.expect("there is at least one server and one attempt"))
     }
 
     /// Reverse lookup: the names of an address, without trailing dots; empty if the lookup fails.
@@ -132,20 +156,28 @@ impl Resolver {
     }
 
     async fn reverse(&self, address: IpAddr) -> Result<Vec<String>, Failure> {
-        let builder =
-            TokioResolver::builder_with_config(self.config.clone(), TokioRuntimeProvider::default());
-        let lookup = async {
-            builder.with_options(self.options.clone()).build()?.reverse_lookup(Name::from(address)).await
-        };
-        let found = lookup.await.map_err(|error| Failure {
-            message: error.to_string(),
-            is_temporary: !error.is_no_records_found(),
-        })?;
-        let names = found.answers().iter().filter_map(|record| match &record.data {
+        let listed = crate::hosts::listed_names(address);
+        if !listed.is_empty() {
+            return Ok(listed);
+        }
+        let found = self.records(Name::from(address), RecordType::PTR).await.map_err(Failure::temporary)?;
+        let names = found.iter().filter_map(|data| match data {
             RData::PTR(name) => Some(name.0.to_ascii().trim_end_matches('.').to_owned()),
             _ => None,
         });
-        Ok(names.collect())
+        let missing = || Failure { message: "no such host".to_owned(), is_temporary: false };
+        Some(names.collect::<Vec<_>>()).filter(|names| !names.is_empty()).ok_or_else(missing)
+    }
+}
+
+/// Whether no other server need be asked. An empty response counts only from a server that could know.
+fn is_conclusive(response: &Message) -> bool {
+    let header = &response.metadata;
+    match header.response_code {
+        ResponseCode::NoError => {
+            !response.answers.is_empty() || header.authoritative || header.recursion_available
+        }
+        code => code == ResponseCode::NXDomain,
     }
 }
 
@@ -155,5 +187,25 @@ fn place(record: &SRV) -> Place {
         port: record.port,
         priority: record.priority,
         weight: record.weight,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::NameServer;
+
+    #[tokio::test]
+    async fn the_first_server_that_responds_decides() {
+        let site = NameServer::start([("_a._tcp.site.test", "m1.site.test", 1)]);
+        let fallback = NameServer::start([]);
+        let silent = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
+        let (site, fallback, silent) = (site.address(), fallback.address(), silent.local_addr().unwrap());
+        for (servers, is_found) in
+            [(vec![site, fallback], true), (vec![fallback, site], false), (vec![silent, site], true)]
+        {
+            let resolver = Resolver { servers, timeout: Duration::from_secs(1), ..Resolver::asking(site) };
+            assert_eq!(resolver.places("a", "site.test").await.is_ok(), is_found, "{resolver:?}");
+        }
     }
 }

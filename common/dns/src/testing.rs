@@ -1,6 +1,6 @@
 //! A name server for tests, on a free loopback port.
 
-use hickory_resolver::proto::{
+use hickory_proto::{
     op::{Message, MessageType, ResponseCode},
     rr::{
         RData, Record,

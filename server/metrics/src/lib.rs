@@ -36,6 +36,8 @@ mod store;
 #[cfg(test)]
 mod tests;
 mod text;
+#[cfg(feature = "otlp")]
+mod trace_exporter;
 mod trace_types;
 #[cfg_attr(not(feature = "otlp"), path = "no_traces.rs")]
 mod traces;

@@ -4,14 +4,13 @@
 //! configured rate. A background thread exports spans in batches and drops them when its queue is full, so a
 //! slow or unreachable collector delays no request. When tracing is disabled, a call costs one atomic load.
 
-use crate::{SpanValue, TracesError};
+use crate::{SpanValue, TracesError, trace_exporter::Exporter};
 use http::HeaderMap;
 use opentelemetry::{
     Context, KeyValue, Value,
     propagation::{Extractor, TextMapPropagator},
     trace::{Span as _, SpanKind, Status, TraceContextExt as _, Tracer as _, TracerProvider as _},
 };
-use opentelemetry_otlp::{OTEL_EXPORTER_OTLP_TIMEOUT_DEFAULT, SpanExporter, WithTonicConfig};
 use opentelemetry_sdk::{
     Resource,
     propagation::TraceContextPropagator,
@@ -19,11 +18,10 @@ use opentelemetry_sdk::{
 };
 use oxetcd_config::TracingConfig;
 use std::{
-    io,
     sync::{Arc, OnceLock},
     time::Duration,
 };
-use tonic::{Code, transport::Endpoint};
+use tonic::Code;
 
 /// Maximum delay before a span is exported.
 const DELAY: Duration = Duration::from_secs(1);
@@ -60,16 +58,7 @@ impl Traces {
     /// When the collector's address is invalid.
     pub fn enable(&self, config: &TracingConfig) -> Result<(), TracesError> {
         let failed = |source| TracesError::Exporter { address: config.address.clone(), source };
-        let endpoint = Endpoint::from_shared(format!("http://{}", config.address));
-        let endpoint =
-            endpoint.map_err(io::Error::other).map_err(failed)?.timeout(OTEL_EXPORTER_OTLP_TIMEOUT_DEFAULT);
-        let channel = endpoint.connect_with_connector_lazy(tower::service_fn(|uri: http::Uri| async move {
-            let address = format!("{}:{}", uri.host().unwrap_or_default(), uri.port_u16().unwrap_or(80));
-            let stream = oxetcd_dns::connect(&address).await?;
-            stream.set_nodelay(true).map(|()| hyper_util::rt::TokioIo::new(stream))
-        }));
-        let exporter = SpanExporter::builder().with_tonic().with_channel(channel).build();
-        let exporter = exporter.map_err(io::Error::other).map_err(failed)?;
+        let exporter = Exporter::new(&config.address).map_err(failed)?;
         let batches = BatchConfigBuilder::default().with_scheduled_delay(DELAY).build();
         let processor = BatchSpanProcessor::builder(exporter).with_batch_config(batches).build();
         let mut resource = Resource::builder().with_service_name(config.service.clone());

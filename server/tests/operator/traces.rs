@@ -177,3 +177,33 @@ async fn unreachable_collector_does_not_block_requests() -> Outcome {
     assert!(server.terminate().success());
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn grpc_targets_and_every_compression_reach_the_collector() -> Outcome {
+    let dir = tempfile::tempdir()?;
+    let (told, mut spans) = mpsc::unbounded_channel();
+    let service =
+        TraceServiceServer::new(Collector(told)).accept_compressed(tonic::codec::CompressionEncoding::Gzip);
+    let collector = || tonic::transport::Server::builder().add_service(service.clone());
+    let (tcp, path) = (TcpIncoming::bind("127.0.0.1:0".parse()?)?, dir.path().join("socket"));
+    let (by_dns, by_socket) = (format!("dns:///{}", tcp.local_addr()?), format!("unix://{}", path.display()));
+    let socket = tokio_stream::wrappers::UnixListenerStream::new(tokio::net::UnixListener::bind(path)?);
+    tokio::spawn(collector().serve_with_incoming(tcp));
+    tokio::spawn(collector().serve_with_incoming(socket));
+    for (target, compression) in [(&by_dns, "gzip"), (&by_socket, "none"), (&by_dns, "")] {
+        let name = format!("with-{compression}");
+        let flags = [
+            "--enable-distributed-tracing",
+            "--distributed-tracing-address",
+            target,
+            "--distributed-tracing-service-name",
+            &name,
+        ];
+        let setup = format!("export OTEL_EXPORTER_OTLP_COMPRESSION={compression}");
+        let server = Server::start_after(&setup, &dir.path().join(&name), &flags);
+        http_with(server.endpoint(), "POST", "/v3/kv/put", &[("traceparent", PARENT)], r#"{"key":"YQ=="}"#);
+        let arrival = async { while spans.recv().await.is_some_and(|(service, _)| service != name) {} };
+        tokio::time::timeout(std::time::Duration::from_secs(60), arrival).await?;
+    }
+    Ok(())
+}

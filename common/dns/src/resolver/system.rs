@@ -5,10 +5,7 @@
 
 use super::Resolver;
 use crate::cache::{Cache, Failure};
-use hickory_resolver::{
-    config::{NameServerConfig, ResolverConfig, ResolverOpts},
-    proto::rr::Name,
-};
+use hickory_proto::rr::Name;
 use std::{
     io,
     net::{IpAddr, Ipv4Addr, SocketAddr},
@@ -40,11 +37,16 @@ impl Resolver {
             };
             return address.map(Resolver::asking).ok_or_else(wrong);
         }
-        // Without a configuration, use the name server on localhost.
-        Ok(std::fs::read_to_string(RESOLV_CONF)
-            .ok()
-            .and_then(|text| from_resolv_conf(&text))
-            .unwrap_or_else(|| Resolver::asking(LOCAL)))
+        let mut text = String::from_utf8_lossy(&std::fs::read(RESOLV_CONF).unwrap_or_default()).into_owned();
+        for (keyword, variable) in [("search", "LOCALDOMAIN"), ("options", "RES_OPTIONS")] {
+            text.extend(std::env::var(variable).map(|value| {
+                format!(
+                    "
+{keyword} {value}"
+                )
+            }));
+        }
+        Ok(from_resolv_conf(&text))
     }
 }
 
@@ -67,23 +69,28 @@ pub async fn names_of(address: IpAddr) -> Vec<String> {
     }
 }
 
-/// Parses `resolv.conf`. Unknown options are skipped: they affect how servers are queried, not which.
-fn from_resolv_conf(text: &str) -> Option<Resolver> {
+/// Parses `resolv.conf`, with the limits that its manual gives. Unknown options are skipped.
+fn from_resolv_conf(text: &str) -> Resolver {
     let (settings, _skipped) = resolv_conf::Config::parse_with_errors(text.as_bytes());
-    let addresses: Vec<IpAddr> = settings.nameservers.iter().map(IpAddr::from).collect();
-    let server = SocketAddr::new(*addresses.first()?, LOCAL.port());
-    let name = |text: &String| Name::from_str_relaxed(text).ok();
-    let config = ResolverConfig::from_parts(
-        settings.get_system_domain().as_ref().and_then(name),
-        settings.get_last_search_or_domain().filter_map(name).collect(),
-        addresses.into_iter().map(NameServerConfig::udp_and_tcp).collect(),
-    );
-    let mut options = ResolverOpts::default();
-    options.ndots = settings.ndots as usize;
-    options.timeout = Duration::from_secs(settings.timeout.into());
-    options.attempts = settings.attempts as usize;
-    options.edns0 = settings.edns0;
-    Some(Resolver { config, options, server })
+    let listed = settings.nameservers.iter().take(3).map(|ip| SocketAddr::new(ip.into(), LOCAL.port()));
+    let mut servers: Vec<SocketAddr> = listed.collect();
+    if servers.is_empty() {
+        servers.push(LOCAL);
+    }
+    // A resolver serves only a few lookups, so a random start spreads them as a counter would.
+    let first = if settings.rotate { rand::random_range(0..servers.len()) } else { 0 };
+    servers.rotate_left(first);
+    let mut search: Vec<String> = settings.get_last_search_or_domain().cloned().collect();
+    search.extend(settings.get_system_domain().filter(|_| search.is_empty()));
+    Resolver {
+        servers,
+        search: search.iter().flat_map(|domain| Name::from_str_relaxed(domain)).collect(),
+        ndots: settings.ndots.min(15),
+        timeout: Duration::from_secs(settings.timeout.clamp(1, 30).into()),
+        attempts: settings.attempts.clamp(1, 5),
+        has_edns: settings.edns0,
+        only_tcp: settings.use_vc,
+    }
 }
 
 #[cfg(test)]
@@ -94,7 +101,7 @@ mod tests {
     async fn search_domains_apply_to_relative_names_only() {
         let tried = |ndots: u8, name: &str| {
             let settings = format!("nameserver 192.0.2.1\nsearch x.test y.test\noptions ndots:{ndots}\n");
-            let names = from_resolv_conf(&settings).expect("valid").candidates(name.parse().expect("a name"));
+            let names = from_resolv_conf(&settings).candidates(name.parse().expect("a name"));
             names.iter().map(|name| name.to_ascii()).collect::<Vec<_>>()
         };
         assert_eq!(tried(2, "_a._tcp.b"), ["_a._tcp.b.", "_a._tcp.b.x.test.", "_a._tcp.b.y.test."]);
@@ -110,9 +117,15 @@ mod tests {
             let text = format!(
                 "# a comment\nsearch example.org\n{options}nameserver 192.0.2.1\nnameserver 192.0.2.2\n"
             );
-            let server = from_resolv_conf(&text).map(|resolver| resolver.server.to_string());
-            assert_eq!(server.as_deref(), Some("192.0.2.1:53"), "{text}");
+            assert_eq!(from_resolv_conf(&text).servers[0].to_string(), "192.0.2.1:53", "{text}");
         }
-        assert!(from_resolv_conf("options x\n").is_none());
+        assert_eq!(
+            from_resolv_conf(
+                "options x
+"
+            )
+            .servers,
+            [super::LOCAL]
+        );
     }
 }

@@ -4,10 +4,14 @@
 //! library's panics into errors, and tells a failing store from a damaged object.
 
 mod abandoned;
+#[cfg(feature = "object-stores")]
+mod connector;
 mod objects;
 #[cfg(feature = "object-stores")]
 mod remote;
 mod retry;
+#[cfg(feature = "object-stores")]
+mod s3;
 #[cfg(feature = "object-stores")]
 mod settings;
 #[cfg(feature = "object-stores")]
@@ -447,7 +451,7 @@ impl Store {
 
     /// Deletes objects, unless they are gone already.
     pub(crate) fn delete_names(&self, names: Vec<String>) -> Result<(), Error> {
-        /// S3's limit for one request.
+        /// So many are deleted within one timeout.
         const BATCH: usize = 1000;
         for batch in names.chunks(BATCH) {
             let paths: Vec<_> = batch.iter().map(|name| Ok(self.path(name))).collect();

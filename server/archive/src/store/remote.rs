@@ -1,17 +1,16 @@
 //! Clients of object stores, configured by their providers' environment variables.
 
-use super::{Clients, STALL_TIMEOUT, failed, settings, shared_keys::SharedKeys};
+use super::{Clients, STALL_TIMEOUT, connector::Connector, failed, s3, settings};
 use crate::error::Error;
 use object_store::{
-    ClientConfigKey, ClientOptions, ObjectStore, ObjectStoreScheme, RetryConfig,
-    aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum},
+    ClientOptions, ObjectStore, ObjectStoreScheme, RetryConfig,
+    aws::{AmazonS3Builder, Checksum},
     azure::MicrosoftAzureBuilder,
-    client::{DnsFuture, DnsResolver, HttpClient, HttpConnector, ReqwestConnector},
     gcp::GoogleCloudStorageBuilder,
     http::HttpBuilder,
     path::Path,
 };
-use std::{env, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 use url::Url;
 
 const UNSUPPORTED: Error =
@@ -26,22 +25,19 @@ pub(super) fn prefix(url: &Url) -> Result<Path, Error> {
 }
 
 pub(super) fn clients(url: &Url) -> Result<Clients, Error> {
-    // reqwest panics without a default provider. One that the program has installed stays.
-    let mut provider = rustls::crypto::ring::default_provider();
-    provider.kx_groups.insert(0, &oxetcd_tls::X25519MlKem768);
-    let _ = provider.install_default();
     let (scheme, _) = ObjectStoreScheme::parse(url).map_err(|_| UNSUPPORTED)?;
-    let shared_keys = (scheme == ObjectStoreScheme::AmazonS3).then(SharedKeys::of_environment).flatten();
-    let client = |read_timeout, checksum| {
-        client(url, &scheme, shared_keys.as_ref(), checksum, Connector { read_timeout })
-    };
-    let detects_checksum =
-        scheme == ObjectStoreScheme::AmazonS3 && env::var_os("AWS_CHECKSUM_ALGORITHM").is_none();
+    let s3 = (scheme == ObjectStoreScheme::AmazonS3).then(s3::builder).transpose();
+    let (s3, shared_keys) = s3.map_err(|error| failed(url.as_str(), error))?.unzip();
+    let ca_file = s3.as_ref().and(settings::variable("AWS_CA_BUNDLE")).map(Into::into);
+    let client =
+        |s3, read_timeout| client(url, &scheme, s3, Connector { read_timeout, ca_file: ca_file.clone() });
+    let with_checksum = s3.clone().filter(|_| settings::variable("AWS_CHECKSUM_ALGORITHM").is_none());
+    let with_checksum = with_checksum.map(|s3| s3.with_checksum_algorithm(Checksum::SHA256));
     Ok(Clients {
-        reader: client(Some(STALL_TIMEOUT), None)?,
-        writer: client(None, None)?,
-        other_writer: detects_checksum.then(|| client(None, Some(Checksum::SHA256))).transpose()?,
-        shared_keys,
+        reader: client(s3.clone(), Some(STALL_TIMEOUT))?,
+        writer: client(s3, None)?,
+        other_writer: with_checksum.map(|s3| client(Some(s3), None)).transpose()?,
+        shared_keys: shared_keys.flatten(),
         // The directory buckets of S3 list in any order.
         is_sorted: scheme != ObjectStoreScheme::Http && !url.as_str().contains("--x-s3"),
     })
@@ -50,8 +46,7 @@ pub(super) fn clients(url: &Url) -> Result<Clients, Error> {
 fn client(
     url: &Url,
     scheme: &ObjectStoreScheme,
-    keys: Option<&SharedKeys>,
-    checksum: Option<Checksum>,
+    s3: Option<AmazonS3Builder>,
     connector: Connector,
 ) -> Result<Arc<dyn ObjectStore>, Error> {
     // These retries are few, because the uploader must report an outage soon. Readers add their own.
@@ -59,7 +54,8 @@ fn client(
         RetryConfig { max_retries: 3, retry_timeout: Duration::from_secs(60), ..RetryConfig::default() };
     let invalid = |error: settings::InvalidSetting| failed(url.as_str(), error);
     let client = match scheme {
-        ObjectStoreScheme::AmazonS3 => s3(settings::from_env("AWS_").map_err(invalid)?, keys, checksum)
+        ObjectStoreScheme::AmazonS3 => s3
+            .unwrap_or_default()
             .with_url(url.as_str())
             .with_retry(retry)
             .with_http_connector(connector)
@@ -100,65 +96,6 @@ fn client(
     client.map_err(|error| failed(url.as_str(), error))
 }
 
-/// Builds HTTP clients whose DNS look-ups continue past the connect timeout, and which do not have
-/// `object_store`'s limit of 30 s per request.
-#[derive(Clone, Copy, Debug)]
-struct Connector {
-    read_timeout: Option<Duration>,
-}
-
-impl HttpConnector for Connector {
-    fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
-        let mut options = options.clone().with_dns_resolver(Arc::new(*self)).with_timeout_disabled();
-        if let Some(timeout) =
-            self.read_timeout.filter(|_| options.get_config_value(&ClientConfigKey::ReadTimeout).is_none())
-        {
-            options = options.with_read_timeout(timeout);
-        }
-        // Plain HTTP needs no CA certificates, but reqwest refuses a host without any.
-        let allows_http =
-            options.get_config_value(&ClientConfigKey::AllowHttp).is_some_and(|allows| allows == "true");
-        match ReqwestConnector::default().connect(&options) {
-            Err(_) if allows_http => {
-                ReqwestConnector::default().connect(&options.with_no_system_certificates(true))
-            }
-            connected => connected,
-        }
-    }
-}
-
-impl DnsResolver for Connector {
-    fn resolve(&self, host: &str) -> DnsFuture {
-        let lookup = oxetcd_dns::resolve(host);
-        Box::pin(async { Ok(lookup.await?) })
-    }
-}
-
 fn shared(client: impl ObjectStore) -> Arc<dyn ObjectStore> {
     Arc::new(client)
-}
-
-/// Adds what the AWS tools do and object_store does not: `http://` endpoints, and the shared credentials
-/// file.
-fn s3(
-    settings: Vec<(AmazonS3ConfigKey, String)>,
-    keys: Option<&SharedKeys>,
-    checksum: Option<Checksum>,
-) -> AmazonS3Builder {
-    let mut builder = AmazonS3Builder::from_env();
-    for (key, value) in settings {
-        builder = builder.with_config(key, value);
-    }
-    if let Some(checksum) = checksum {
-        builder = builder.with_checksum_algorithm(checksum);
-    }
-    let mut endpoints =
-        ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"].into_iter().flat_map(env::var);
-    if env::var_os("AWS_ALLOW_HTTP").is_none()
-        && endpoints.any(|endpoint| endpoint.trim().starts_with("http://"))
-    {
-        builder = builder.with_config(AmazonS3ConfigKey::Client(ClientConfigKey::AllowHttp), "true");
-    }
-    let keys = keys.iter().flat_map(|keys| &keys.values);
-    keys.fold(builder, |builder, (key, value)| builder.with_config(*key, value))
 }

@@ -14,6 +14,11 @@ pub(super) struct InvalidSetting {
     problem: &'static str,
 }
 
+/// The trimmed value of a variable. An empty one counts as unset.
+pub(super) fn variable(name: &str) -> Option<String> {
+    Some(env::var(name).ok()?.trim().to_owned()).filter(|value| !value.is_empty())
+}
+
 /// The trimmed values of the variables that start with `prefix` and that the provider knows as a `Key`.
 pub(super) fn from_env<Key: FromStr>(prefix: &str) -> Result<Vec<(Key, String)>, InvalidSetting> {
     let mut settings = Vec::new();

@@ -1,14 +1,19 @@
 //! The keys in AWS's shared credentials file, which are rotated while a member runs.
 
+use super::{s3::S3Error, settings::variable};
 use object_store::aws::AmazonS3ConfigKey::{self, AccessKeyId, SecretAccessKey, Token};
 use std::{
     env, fs,
-    path::PathBuf,
+    path::{Path, PathBuf},
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
     },
 };
+
+/// The settings by which a profile gets another identity than that of its keys.
+const UNSUPPORTED: [&str; 5] =
+    ["role_arn", "credential_process", "sso_session", "sso_start_url", "login_session"];
 
 /// The keys of one profile, as they were read.
 #[derive(Clone)]
@@ -22,31 +27,48 @@ pub(super) struct SharedKeys {
 }
 
 impl SharedKeys {
-    /// `None` if the environment has credentials that take precedence.
-    pub(super) fn of_environment() -> Option<SharedKeys> {
-        if ["AWS_ACCESS_KEY_ID", "AWS_WEB_IDENTITY_TOKEN_FILE"].iter().any(|name| env::var_os(name).is_some())
-        {
-            return None;
+    /// The profile that the environment selects; `None` if there is no home directory to look in.
+    ///
+    /// # Errors
+    /// If the profile or its file is named and has no keys, or if AWS's tools would use other credentials.
+    pub(super) fn of_environment() -> Result<Option<SharedKeys>, S3Error> {
+        let in_home = |name: &str| Some(env::home_dir()?.join(".aws").join(name));
+        let (named_file, named_profile) = (variable("AWS_SHARED_CREDENTIALS_FILE"), variable("AWS_PROFILE"));
+        let is_named = named_file.is_some() || named_profile.as_ref().is_some_and(|name| name != "default");
+        let file = named_file.map(PathBuf::from).or(in_home("credentials"));
+        let profile = named_profile.unwrap_or_else(|| "default".to_owned());
+        let config = variable("AWS_CONFIG_FILE").map(PathBuf::from).or(in_home("config"));
+        for text in [&file, &config].into_iter().flatten().map(|path| text_of(path)) {
+            let mut settings = section(&text, &profile).chain(section(&text, &format!("profile {profile}")));
+            if let Some((setting, _)) = settings.find(|(name, _)| UNSUPPORTED.contains(&name.as_str())) {
+                return Err(S3Error::UnsupportedProfile { profile, setting });
+            }
         }
-        let file = env::var_os("AWS_SHARED_CREDENTIALS_FILE").map(PathBuf::from);
-        let file = file.or_else(|| Some(env::home_dir()?.join(".aws/credentials")))?;
-        let profile = env::var("AWS_PROFILE").unwrap_or_else(|_| "default".to_owned());
-        Some(SharedKeys::read(file, profile.trim().to_owned()))
+        let keys = file.clone().map(|file| SharedKeys::read(file, profile.clone()));
+        if is_named && !keys.as_ref().is_some_and(SharedKeys::are_complete) {
+            let file = file.map_or("~/.aws/credentials".to_owned(), |file| file.display().to_string());
+            return Err(S3Error::NoKeys { profile, file });
+        }
+        Ok(keys)
+    }
+
+    /// Whether there are both a key id and a secret.
+    pub(super) fn are_complete(&self) -> bool {
+        let has = |wanted| self.values.iter().any(|(key, value)| *key == wanted && !value.is_empty());
+        has(AccessKeyId) && has(SecretAccessKey)
     }
 
     fn read(file: PathBuf, profile: String) -> SharedKeys {
-        let values = parse(&fs::read_to_string(&file).unwrap_or_default(), &profile);
+        let values = parse(&text_of(&file), &profile);
         SharedKeys { file, profile, values, was_incomplete: Arc::default() }
     }
 
     /// Whether the file now has other keys. A file that lacks the key id or the secret does not count,
     /// because it may be half written.
     pub(super) fn are_outdated(&self) -> bool {
-        let now = SharedKeys::read(self.file.clone(), self.profile.clone()).values;
-        let has =
-            |wanted: &AmazonS3ConfigKey| now.iter().any(|(key, value)| key == wanted && !value.is_empty());
-        let has_changed = now != self.values;
-        let is_incomplete = has_changed && ![AccessKeyId, SecretAccessKey].iter().all(has);
+        let now = SharedKeys::read(self.file.clone(), self.profile.clone());
+        let has_changed = now.values != self.values;
+        let is_incomplete = has_changed && !now.are_complete();
         if !self.was_incomplete.swap(is_incomplete, Ordering::Relaxed) && is_incomplete {
             let path = self.file.display();
             tracing::warn!(%path, "the AWS credentials file is incomplete; keeping the previous keys");
@@ -55,21 +77,31 @@ impl SharedKeys {
     }
 }
 
-fn parse(text: &str, profile: &str) -> Vec<(AmazonS3ConfigKey, String)> {
-    let header = format!("[{profile}]");
+/// The text of a file; empty if it cannot be read.
+fn text_of(path: &Path) -> String {
+    String::from_utf8_lossy(&fs::read(path).unwrap_or_default()).into_owned()
+}
+
+/// The settings in one section of an INI file, with their names in lower case.
+fn section<'a>(text: &'a str, name: &str) -> impl Iterator<Item = (String, &'a str)> + use<'a> {
+    let header = format!("[{name}]");
     let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
-    let section = lines.skip_while(|line| !line.starts_with(&header)).skip(1);
-    let value = |line: &str| {
-        let (key, value) = line.split_once('=')?;
-        let key = match key.trim().to_ascii_lowercase().as_str() {
+    let lines = lines.skip_while(move |line| !line.starts_with(&header)).skip(1);
+    let settings = lines.take_while(|line| !line.starts_with('[')).filter_map(|line| line.split_once('='));
+    settings.map(|(name, value)| (name.trim().to_ascii_lowercase(), value.trim()))
+}
+
+fn parse(text: &str, profile: &str) -> Vec<(AmazonS3ConfigKey, String)> {
+    let key = |(name, value): (String, &str)| {
+        let key = match name.as_str() {
             "aws_access_key_id" => AccessKeyId,
             "aws_secret_access_key" => SecretAccessKey,
             "aws_session_token" => Token,
             _ => return None,
         };
-        Some((key, value.trim().to_owned()))
+        Some((key, value.to_owned()))
     };
-    section.take_while(|line| !line.starts_with('[')).filter_map(value).collect()
+    section(text, profile).filter_map(key).collect()
 }
 
 #[cfg(test)]

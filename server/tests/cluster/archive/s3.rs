@@ -2,7 +2,7 @@
 //! service is asked.
 
 use super::{AGE, Archive, FAILURES, histories::check_config, metric, put, stop, until};
-use crate::cluster::harness::ask;
+use crate::{cluster::harness::ask, console::proxy::Nginx};
 use oxetcd_testkit::{Process, Signal, free_address, free_port, require_program};
 use std::{fs, process::Command, time::Duration};
 
@@ -113,4 +113,70 @@ async fn s3_holds_an_archive_and_its_hanging_delays_no_write() {
     archive.reaches(revision).await;
     stop(server);
     weed.stop(Duration::from_secs(2));
+}
+
+#[tokio::test]
+#[ignore = "full tier"]
+async fn a_self_signed_store_without_bulk_deletion_works() {
+    if !require_program("weed", &["version"]) || !require_program("openssl", &["version"]) {
+        return;
+    }
+    let mut archive = Archive::new();
+    let weed = serve(&mut archive);
+    let dir = tempfile::tempdir().expect("a directory");
+    let request = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=store -keyout key -out crt \
+                   -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=critical,CA:TRUE";
+    assert!(
+        Command::new("openssl")
+            .args(request.split(' '))
+            .current_dir(&dir)
+            .output()
+            .expect("run")
+            .status
+            .success()
+    );
+    let secure = free_address();
+    let (_, plain) = archive.env.iter().find(|(name, _)| *name == "AWS_ENDPOINT_URL").expect("an endpoint");
+    let settings = format!(
+        "listen {secure} ssl; ssl_certificate crt; ssl_certificate_key key;
+        location / {{ if ($request_method = POST) {{ return 400; }} proxy_pass {plain}; proxy_set_header Host $http_host; }}"
+    );
+    let Some(_front) = Nginx::start(dir.path(), &settings).await.expect("nginx starts") else { return };
+    archive.env.push(("AWS_ENDPOINT_URL_S3", format!("https://{secure}")));
+    let (code, output) = check_config(&archive, &[]);
+    assert!(code == Some(1) && output.contains("x509"), "{output}");
+    archive.env.push(("AWS_CA_BUNDLE", dir.path().join("crt").display().to_string()));
+
+    let server = archive.start("data", &[]);
+    archive.reaches(put(&server.url(), "first").await).await;
+    stop(server);
+    let server = archive.start("data", &["--archive-retention=1ms"]);
+    until("old revisions have expired", || archive.spans() == [[(2, 2)]]).await;
+    stop(server);
+    weed.stop(Duration::from_secs(2));
+}
+
+#[test]
+fn a_mistake_in_the_credentials_selects_no_other_identity() {
+    let mut archive = Archive::new();
+    archive.url = "s3://bucket/prod".to_owned();
+    let file = archive.path("credentials");
+    fs::write(&file, "[vault]\ncredential_process = true\n").expect("written");
+    // Nothing listens there.
+    let nowhere = format!("http://{}", free_address());
+    for (name, value, cause) in [
+        ("AWS_PROFILE", "vualt", "has no keys"),
+        ("AWS_PROFILE", "vault", "uses credential_process"),
+        ("AWS_WEB_IDENTITY_TOKEN_FILE", "token", "without AWS_ROLE_ARN"),
+    ] {
+        archive.env = vec![
+            ("AWS_ENDPOINT_URL", nowhere.clone()),
+            ("AWS_METADATA_ENDPOINT", nowhere.clone()),
+            ("AWS_SHARED_CREDENTIALS_FILE", file.display().to_string()),
+            ("AWS_ACCESS_KEY_ID", String::new()),
+            (name, value.to_owned()),
+        ];
+        let (code, output) = check_config(&archive, &[]);
+        assert!(code == Some(1) && output.contains(cause), "{output}");
+    }
 }
