@@ -68,6 +68,7 @@ impl Value {
             Kind::List => Value::List(split(text).collect()),
             Kind::Set => Value::List(split(text).collect::<BTreeSet<_>>().into_iter().collect()),
             Kind::Urls => urls(text, current)?,
+            Kind::Origins if text.is_empty() && current.is_none() => Value::List(Vec::new()),
             Kind::Origins if text == "*" => Value::List(vec!["*".to_owned()]),
             Kind::Origins => Value::List(parse_urls(text)?.iter().map(ToString::to_string).collect()),
             Kind::Choice(choices) if choices.contains(&text) => Value::Text(text.to_owned()),
