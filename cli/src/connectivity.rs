@@ -74,8 +74,7 @@ async fn report_outages() {
         };
         outage += INTERVAL;
         if outage > delay && !std::mem::replace(&mut is_reported, true) {
-            crate::stdio::erase_line();
-            errln!("cannot reach {failures}; still trying");
+            crate::stdio::write_over_bar(&format!("cannot reach {failures}; still trying"));
         }
     }
 }

@@ -22,8 +22,7 @@ pub(crate) fn announce(what: impl Display) {
 /// [`announce`] on the line of a progress bar, which is then redrawn below.
 pub(crate) fn announce_over_bar(what: impl Display) {
     if hint::is_enabled() {
-        crate::stdio::erase_line();
-        errln!("Waiting for {what}");
+        crate::stdio::write_over_bar(&format!("Waiting for {what}"));
     }
 }
 

@@ -92,8 +92,9 @@ pub(crate) fn command_line(args: &[String]) -> Vec<String> {
 
 fn refusals(config: &Config) -> Vec<&'static str> {
     let peer = &config.security.peer.options;
-    let admits_any_name =
-        peer.asks_callers() && peer.allowed_cns.is_empty() && peer.allowed_hostnames.is_empty();
+    let verifies_peers =
+        !peer.is_empty() && peer.asks_callers() && config.listen.peer.iter().any(|url| url.is_tls());
+    let admits_any_name = verifies_peers && peer.allowed_cns.is_empty() && peer.allowed_hostnames.is_empty();
     let all = [
         (config.listen.cors.is_empty(), "web pages of other origins are refused, unless --cors lists them"),
         (
@@ -262,7 +263,8 @@ impl Findings {
         if checked.is_ok() && is_online {
             let probed = probe_archive(config);
             self.cannot_archive = probed.is_err();
-            self.note(probed);
+            self.warnings.extend(probed.iter().flatten().cloned());
+            self.note(probed.map(drop));
         }
         self.note(checked);
     }

@@ -10,32 +10,13 @@
 //! A checksum can be *partial*: it covers the changes since the engine was opened, but not the older records.
 //! The first complete read then supplies the rest.
 
-use crate::{Checkpoint, Error, Result, Table, Visit, engine::FileCopy};
+use crate::{Checkpoint, Error, Result, Table, Visit, engine::FileCopy, record_sum::RecordSum};
 use parking_lot::Mutex;
 use std::{
     io::{self, Write},
     ops::ControlFlow,
     sync::Arc,
 };
-use twox_hash::XxHash3_64;
-
-/// The sum of the hashes of some records.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct RecordSum(pub u64);
-
-impl RecordSum {
-    /// Adds a record. An empty one, which marks a revision bump, does not count: members may differ in it.
-    pub fn add(&mut self, key: &[u8], record: &[u8]) {
-        if !record.is_empty() {
-            self.0 = self.0.wrapping_add(XxHash3_64::oneshot_with_seed(XxHash3_64::oneshot(record), key));
-        }
-    }
-
-    /// Adds `added`, and subtracts `removed`.
-    fn shift(&mut self, added: RecordSum, removed: RecordSum) {
-        self.0 = self.0.wrapping_add(added.0).wrapping_sub(removed.0);
-    }
-}
 
 /// The checksum as of one commit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

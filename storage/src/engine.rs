@@ -1,6 +1,6 @@
 //! The `Engine` trait: everything that a member needs from storage.
 
-use crate::{Batch, Remote, Result, Table, checksum::RecordSum};
+use crate::{Batch, Remote, Result, Table, record_sum::RecordSum};
 use bytes::Bytes;
 use std::{
     io::{self, Write},

@@ -28,6 +28,7 @@ mod os;
 #[cfg(unix)]
 mod ownership;
 mod pieces;
+mod record_sum;
 mod remote;
 mod sorted_map;
 #[cfg(unix)]
@@ -78,7 +79,10 @@ pub mod internal {
 
     /// The running checksum of the key table.
     pub mod checksum {
-        pub use crate::checksum::{Checksum, Keeper, RecordSum, Tally, revision_of};
+        pub use crate::{
+            checksum::{Checksum, Keeper, Tally, revision_of},
+            record_sum::RecordSum,
+        };
     }
 
     /// The checks on an engine's directory.

@@ -20,7 +20,8 @@ const BUFFER_BYTES: usize = 64 * 1024;
 
 static IS_TERMINAL: LazyLock<bool> = LazyLock::new(|| io::stdout().is_terminal());
 
-/// Buffered output. A terminal gets control characters escaped, and anything else the exact bytes. Nothing is written before the buffer is full or [`Output::flush`] is called.
+/// Buffered output. A terminal gets control characters escaped, and anything else the exact bytes.
+/// Nothing is written before the buffer is full or [`Output::flush`] is called.
 #[derive(Clone, Debug)]
 pub struct Output(Rc<RefCell<Sink>>);
 

@@ -42,10 +42,11 @@ pub(crate) fn write_stderr(message: &[u8]) {
     send_to_stderr(&if io::stderr().is_terminal() { escaped(message) } else { message.into() });
 }
 
-/// Erases the progress bar, if standard error is a terminal, so that a message can take its line.
-pub(crate) fn erase_line() {
-    if io::stderr().is_terminal() {
-        send_to_stderr(b"\r\x1b[2K");
+/// Writes a line to standard error. On a terminal, it first erases the progress bar that may be on that line.
+pub(crate) fn write_over_bar(line: &str) {
+    match io::stderr().is_terminal() {
+        true => send_to_stderr(&[b"\r\x1b[2K", &*escaped(line.as_bytes()), b"\n"].concat()),
+        false => errln!("{line}"),
     }
 }
 

@@ -34,10 +34,10 @@ fn get_decodes_objects_and_leaves_other_values_alone() {
         shown.contains("truncated") && shown.contains("encrypted") && shown.ends_with("/q/text\n\x1b[2J{}\n"),
         "{shown}"
     );
-    Terminal::open(&store.server, &["get", "/q/text", "--decode"]).expect(r#""\x1b[2J{}""#);
+    Terminal::open(&store.server, &["get", "/q/text", "--decode"]).expect(r"\x1b[2J{}");
     let script = r#"stty rows 0 cols 0; "$0" --endpoints "$1" --command-timeout 100s get /q/text --decode"#;
     Terminal::run("sh", &["-c", script, ETCDCTL, store.server.endpoint()], store.server.dir.path(), &[])
-        .expect(r#""\x1b[2J{}""#);
+        .expect(r"\x1b[2J{}");
     store.fails("get /p/a --decode -w json", 128, "--decode is only for");
 }
 

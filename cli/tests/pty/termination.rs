@@ -82,6 +82,7 @@ fn a_signal_to_the_group_reaches_the_command_once_even_if_it_has_left_the_group(
         let holder = supervised(server.endpoint(), "--default-signal", &args);
         holder.wait_for_log("started");
         signal_group(&holder, Signal::TERM);
+        holder.wait_for_log("got TERM");
         // Of two pending signals, etcdctl handles SIGTERM first.
         holder.signal(Signal::QUIT);
         holder.wait_for_log("got QUIT");

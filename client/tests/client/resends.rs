@@ -240,7 +240,9 @@ async fn the_proxy_resends_no_write_that_may_have_been_applied() {
                 servers.requests(failure, client.lease_grant(Default::default())).await,
                 servers.requests(failure, client.range(RangeRequest::key("key"))).await,
             ];
-            assert_eq!(requests, [1, 1, 1, 1, 1, 2], "{flags:?}, {failure:?}");
+            // A namespace's clients may not compact.
+            let compactions = if flags == ["--namespace=prefix/"] { 0 } else { 1 };
+            assert_eq!(requests, [1, 1, 1, compactions, 1, 2], "{flags:?}, {failure:?}");
         }
     }
 }

@@ -5,7 +5,7 @@ use crate::{
     error::display_path,
     load, messages,
     reload::Reloading,
-    rules::Rules,
+    rules::{Revocation, Rules},
     suites::{provider, versions},
     verify::{ClientVerifier, Validator},
     x509::{Certificate, HostnameError, matches},
@@ -28,9 +28,6 @@ const REVERSE_DNS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A reverse DNS lookup.
 pub type NamesOf = Box<dyn Fn(IpAddr) -> Pin<Box<dyn Future<Output = Vec<String>> + Send>> + Send + Sync>;
-
-/// See [`Accepted::revocation`].
-pub type Revocation = Pin<Box<dyn Future<Output = ()> + Send + Sync>>;
 
 /// Accepts TLS connections.
 #[derive(Clone)]

@@ -40,7 +40,7 @@ mod suites;
 mod verify;
 mod x509;
 
-pub use accept::{Accepted, ClientCertificate, Identity, NamesOf, Rejected, Revocation, ServerTls};
+pub use accept::{Accepted, ClientCertificate, Identity, NamesOf, Rejected, ServerTls};
 pub use authority::{Authority, Issued, Subject};
 pub use client::{ClientTls, Protocol};
 pub use client_stream::ClientStream;
@@ -51,6 +51,7 @@ pub use load::certificate_name;
 pub use messages::Rejection;
 pub use options::{TlsOptions, TlsVersion};
 pub use reload::{Reloads, reloads};
+pub use rules::Revocation;
 #[cfg(unix)]
 pub use self_signed::self_signed;
 pub use suites::check_cipher_suites;

@@ -1,8 +1,8 @@
 //! Checks of the other side's certificate beyond chain verification.
 
-use crate::{Revocation, TlsError, TlsOptions, load, messages, reload::Reloading, x509::Certificate};
+use crate::{TlsError, TlsOptions, load, messages, reload::Reloading, x509::Certificate};
 use rustls::{Error, pki_types::CertificateDer};
-use std::{collections::HashSet, fmt, mem, sync::Arc};
+use std::{collections::HashSet, fmt, mem, pin::Pin, sync::Arc};
 use tokio::sync::watch;
 
 /// Allowed names and revocations.
@@ -15,6 +15,9 @@ pub(crate) struct Rules {
     /// The list as open connections know it.
     announced: watch::Sender<Arc<Serials>>,
 }
+
+/// Resolves when a connection's certificate is revoked.
+pub type Revocation = Pin<Box<dyn Future<Output = ()> + Send + Sync>>;
 
 type Serials = HashSet<Vec<u8>>;
 

@@ -211,7 +211,13 @@ impl ServerCertVerifier for ServerVerifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         let host = self.host.as_deref().map_or_else(|| server.to_str(), Into::into);
-        self.validator.check(end, chain, Some((&host, self.names)), now)?;
+        self.validator.check(end, chain, Some((&host, self.names)), now).map_err(|error| {
+            match self.host {
+                Some(_) => error,
+                // Another library shows the error as it is, without decoding our message.
+                None => Error::General(messages::of(&std::io::Error::other(error))),
+            }
+        })?;
         Ok(ServerCertVerified::assertion())
     }
 

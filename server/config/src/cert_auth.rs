@@ -17,6 +17,14 @@ pub(super) fn check(config: &Config, ignored: Option<&str>) -> Result<(), Config
             return Err(ConfigError::CertAuthWithoutCa(prefix));
         }
     }
+    let peer = &config.security.peer;
+    if peer.options.client_cert_auth
+        && peer.auto_tls
+        && peer.options.is_empty()
+        && listen.peer.iter().any(|url| url.is_tls() && !is_local(url))
+    {
+        return Err(ConfigError::PeerCertAuthWithAutoTls);
+    }
     // One listener suffices: a cluster that enables TLS serves both schemes for a while. A listener with a
     // generated certificate checks nothing.
     let is_enforced = has_tls && !client.is_empty() && client.asks_callers();

@@ -158,6 +158,11 @@ pub enum ConfigError {
         "--{0}client-cert-auth needs --{0}trusted-ca-file: without it, strangers' certificates would be accepted"
     )]
     CertAuthWithoutCa(&'static str),
+    /// Peer certificates are required, and generated.
+    #[error(
+        "--peer-client-cert-auth has no effect with --peer-auto-tls, so anybody could connect as a peer: give --peer-cert-file and --peer-key-file, or remove --peer-client-cert-auth"
+    )]
+    PeerCertAuthWithAutoTls,
     /// Client certificates are required, no listener can check them, and other machines can reach `url`.
     #[error(
         "--client-cert-auth is set, but no listener checks certificates, so anybody could connect to {url}: listen \

@@ -49,6 +49,8 @@ pub(super) fn parse(text: &[u8], name: &str, notices: &mut Vec<Notice>) -> Resul
     reader.warnings.sort_by_key(|(line, _)| *line);
     notices.extend(reader.warnings.into_iter().map(|(_, notice)| notice));
     read?;
+    let place = |line| format!("client-cert-auth at {}", location(name, Some(line)));
+    reader.settings.ignored_cert_auth = yaml::line_of_client_cert_auth(&text).map(place);
     legacy::migrate(&mut reader.settings, Source::File, notices)?;
     Ok(reader.settings)
 }
@@ -78,13 +80,6 @@ type Outcome = Result<(), Located<Problem>>;
 
 fn at(line: u64, error: impl Into<Problem>) -> Located<Problem> {
     Located { line: Some(line), error: error.into() }
-}
-
-/// Whether `entry` enables `client-cert-auth`, in any spelling.
-fn asks_for_certificates(entry: &Entry) -> bool {
-    let is_off = matches!(&entry.node.yaml, Yaml::Scalar(value) if value.text.eq_ignore_ascii_case("false"));
-    let key = entry.key.to_ascii_lowercase().replace(['-', '_'], "");
-    key.ends_with("clientcertauth") && !key.contains("peer") && !is_off && !is_zero(&entry.node)
 }
 
 impl Reader<'_> {
@@ -164,14 +159,6 @@ impl Reader<'_> {
     }
 
     fn unknown(&mut self, key: &str, entry: &Entry) {
-        // The key may be in the wrong place, or its section misspelt.
-        let nested = if let Yaml::Map(entries) = &entry.node.yaml { &entries[..] } else { &[] };
-        if !key.to_ascii_lowercase().contains("peer")
-            && let Some(found) = nested.iter().chain([entry]).find(|entry| asks_for_certificates(entry))
-        {
-            let place = format!("{} at {}", found.key, location(self.name, Some(found.line)));
-            self.settings.ignored_cert_auth = Some(place);
-        }
         if self.warnings.len() > MAX_WARNINGS {
             return;
         }

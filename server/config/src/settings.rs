@@ -19,7 +19,7 @@ use std::{
 pub(super) struct Settings {
     values: HashMap<&'static str, Value>,
     given: BTreeSet<&'static str>,
-    /// Where `client-cert-auth` is set for clients without being read, if it is.
+    /// Where `client-cert-auth` is set for clients, perhaps without being read.
     pub(super) ignored_cert_auth: Option<String>,
 }
 

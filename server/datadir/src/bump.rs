@@ -17,6 +17,8 @@ use std::{
 
 /// The number of revisions that etcd recommends to skip. It covers 11 days of 1,000 writes per second.
 pub const MARGIN: i64 = 1_000_000_000;
+/// A revision from this one on is taken for a time, which is in the year 2001 or later.
+const MIN_CLOCK: i64 = 10_000_000_000_000;
 /// A wrong clock counts as no more than this. Some JSON libraries round numbers from 10^14 on.
 const MAX_CLOCK: u128 = 90_000_000_000_000;
 
@@ -34,7 +36,12 @@ pub(crate) const SEEN: &[u8] = b"seenRev";
 /// Members that are restored separately must arrive at the same revision, and so cannot use a clock.
 pub fn safe_revision(newest: i64, now: Option<SystemTime>) -> i64 {
     let since_epoch = now.and_then(|now| now.duration_since(UNIX_EPOCH).ok()).unwrap_or_default();
-    newest.saturating_add(MARGIN).max((since_epoch.as_micros() / 100).min(MAX_CLOCK) as i64)
+    let clock = (since_epoch.as_micros() / 100).min(MAX_CLOCK) as i64;
+    match newest < MIN_CLOCK {
+        true => (newest + MARGIN).max(clock),
+        // The data come from such a restore. For a day after it, the margin alone would hide the clock.
+        false => newest.max(clock).saturating_add(MARGIN),
+    }
 }
 
 /// The number of revisions between the newest one of `snapshot` and its [`safe_revision`].

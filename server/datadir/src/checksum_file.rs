@@ -155,7 +155,8 @@ fn add_records(sum: &mut RecordSum, engine: &dyn Engine, from: &[u8]) -> Result<
     })
 }
 
-fn path(snap_dir: &Path) -> PathBuf {
+/// The file for the database in `snap_dir`. It exists once a member of this release has run there.
+pub fn path(snap_dir: &Path) -> PathBuf {
     snap_dir.with_file_name("checksum")
 }
 
@@ -165,7 +166,7 @@ pub fn advice(snap_dir: &Path) -> String {
     let finding = std::path::absolute(&finding).unwrap_or(finding).display().to_string();
     format!(
         "It serves nothing until they are replaced, but `etcdutl export` can still read its keys. To accept the \
-         data with the damage, run `rm '{}'`",
+         data with the damage, run `rm '{}'`. Otherwise, replace the member",
         finding.replace('\'', r"'\''")
     )
 }
@@ -197,6 +198,9 @@ pub fn keep(store: &Store, snap_dir: &Path) -> Result<()> {
     if tally.is_none() && is_condemned {
         let cause = "its records did not match their checksum at an earlier start";
         return Err(Error::Corrupt(format!("{cause}. {}", advice(snap_dir))));
+    }
+    if tally.is_none() && statement.is_some() {
+        tracing::info!("the checksum of the records is outdated, and is rebuilt from them");
     }
     let open = || File::options().write(true).create(true).truncate(false).mode(0o600).open(&path);
     // A void statement is removed, because it could seem to fit again later. So is another user's file.

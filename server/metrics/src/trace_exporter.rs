@@ -39,7 +39,7 @@ impl Exporter {
     /// An exporter for `HOST:PORT` or `unix:PATH`. It connects when it has spans.
     pub(crate) fn new(address: &str) -> io::Result<Self> {
         let client = TraceServiceClient::new(channel(address)?);
-        let client = match setting("COMPRESSION").as_deref() {
+        let client = match setting("COMPRESSION").map(|value| value.to_ascii_lowercase()).as_deref() {
             Some("gzip") => client.send_compressed(CompressionEncoding::Gzip),
             Some("none") | None => client,
             Some(value) => {
@@ -67,7 +67,8 @@ fn setting(name: &str) -> Option<String> {
 fn channel(address: &str) -> io::Result<Channel> {
     let socket = address.strip_prefix("unix:").map(str::to_owned);
     let authority = if socket.is_some() { "localhost" } else { address };
-    let timeout_ms = setting("TIMEOUT").and_then(|text| text.parse().ok()).unwrap_or(TIMEOUT_MS);
+    let timeout_ms =
+        setting("TIMEOUT").and_then(|text| text.parse().ok()).filter(|ms| *ms > 0).unwrap_or(TIMEOUT_MS);
     let endpoint = Endpoint::from_shared(format!("http://{authority}")).map_err(io::Error::other)?;
     let endpoint = endpoint.timeout(Duration::from_millis(timeout_ms));
     if let Some(path) = socket {

@@ -46,7 +46,15 @@ impl Access {
 
     /// The response to a plain HTTP request on a client port, if its host name or its origin is not allowed.
     pub(crate) fn client_refusal<B>(&self, request: &Request<B>) -> Option<Text> {
-        let by_origin = || self.origin_refusal(request).map(|why| Text::error(StatusCode::FORBIDDEN, why));
+        let by_origin = || {
+            let why = self.origin_refusal(request)?;
+            tracing::warn!(
+                origin = self.page_origin(request),
+                host = authority(request),
+                "rejected an HTTP request: {why}"
+            );
+            Some(Text::error(StatusCode::FORBIDDEN, why))
+        };
         self.host_refusal(request).or_else(by_origin)
     }
 
@@ -76,9 +84,14 @@ impl Access {
             return None;
         }
         tracing::warn!(host, "rejecting HTTP request to prevent DNS rebinding attacks");
+        let remedy = match self.hosts.is_empty() {
+            // A whitelist would also bind programs, and so refuse the probes.
+            true => format!("allow its pages:\n  etcd --cors http://{}", with_port(authority(request))),
+            false => "add the name to --host-whitelist.".to_owned(),
+        };
         let text = format!(
             "\nThis server was called by a name that is not on its list: {host:?}.\n\n\
-             Either use HTTPS, where any name will do, or add the name:\n  etcd --host-whitelist {host:?}\n\n\
+             Either use HTTPS, where any name will do, or {remedy}\n\n\
              The list keeps web pages from reaching this server (DNS rebinding, CVE-2018-5702).\n"
         );
         Some(Text::error(StatusCode::MISDIRECTED_REQUEST, text))
@@ -96,7 +109,11 @@ impl Access {
             Some(origin) => !origin.starts_with("https:") && !self.lists(origin),
             // A page reads from its own host without an origin. It may change its `User-Agent`, and PowerShell
             // has a browser's, but it cannot remove this header.
-            None => request.method().is_safe() && headers.contains_key(header::ACCEPT_LANGUAGE),
+            // Some monitors send it too, so their paths are exempt.
+            None => {
+                let is_probe = matches!(request.uri().path(), "/health" | "/livez" | "/readyz");
+                request.method().is_safe() && headers.contains_key(header::ACCEPT_LANGUAGE) && !is_probe
+            }
         }
     }
 
@@ -202,6 +219,11 @@ fn same_origin(one: &str, other: &str) -> bool {
 fn authority<B>(request: &Request<B>) -> &str {
     let named = request.headers().get(header::HOST).and_then(|host| host.to_str().ok());
     request.uri().authority().map(|at| at.as_str()).or(named).unwrap_or("")
+}
+
+/// `--cors` requires a port.
+fn with_port(authority: &str) -> String {
+    if host_name(authority) == authority { format!("{authority}:80") } else { authority.to_owned() }
 }
 
 /// A host without its port.

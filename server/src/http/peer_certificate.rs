@@ -43,6 +43,7 @@ impl PeerCertificates {
         }
         let text =
             format!("the certificate of the user {name:?} is not a peer's; see --peer-cert-allowed-cn");
+        tracing::warn!("rejected a request on the peer port: {text}");
         Some(Text::error(StatusCode::FORBIDDEN, text))
     }
 }

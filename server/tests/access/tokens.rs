@@ -357,5 +357,14 @@ async fn a_jwt_stays_revoked_after_a_restart_and_when_its_user_is_added_again() 
         }
         assert!(call(&server, &old, "user/list", "{}").contains(OLD), "{is_restarted}");
         assert!(call(&server, &new, "user/list", "{}").contains("ann"), "{is_restarted}");
+        // Root's password has not changed, although a restarted member cannot know that.
+        let grant = http_with(
+            server.endpoint(),
+            "POST",
+            "/v3/lease/grant",
+            &[("Authorization", &root)],
+            r#"{"TTL":9}"#,
+        );
+        assert_eq!(grant.status, 200, "{is_restarted}: {}", grant.body);
     }
 }

@@ -63,8 +63,12 @@ async fn a_damaged_sole_member_serves_only_after_the_command_that_it_names() {
     member.launch();
     assert_stops(member).await;
 
-    let export =
-        Command::new(beside("oxetcd-cli", "etcdutl")).arg("export").arg(member.data_dir()).output().unwrap();
+    let export = Command::new(beside("oxetcd-cli", "etcdutl"))
+        .arg("export")
+        .arg(member.data_dir())
+        .arg("")
+        .output()
+        .unwrap();
     assert!(String::from_utf8_lossy(&export.stdout).contains("balance=1001"), "{export:?}");
     let log = member.log();
     let accept = log.split('`').rfind(|part| part.starts_with("rm ")).expect("a command");

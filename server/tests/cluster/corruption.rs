@@ -243,6 +243,8 @@ async fn no_flag_overrules_a_finding_until_its_file_is_deleted() {
     }
     cluster.member(victim).flags.pop();
     std::fs::remove_file(cluster.member(victim).data_dir().join(OUTVOTED)).unwrap();
+    // If one voter answered well before the other, the member has also stored that.
+    oxetcd_datadir::Marker::Disputed.clear(&cluster.member(victim).data_dir().join("member/snap")).unwrap();
     cluster.restart(victim).await;
     let url = cluster.member(victim).url();
     assert_eq!(ask_until(|| ask::get(&url, "key")).await.kvs[0].value, "valud");

@@ -70,7 +70,7 @@ async fn sole_survivor_serves_and_all_members_are_replaceable() {
     assert_eq!(cluster.id(survivor).await, id, "the peer URLs identify a member");
     cluster.kill(survivor);
     for index in cluster.indices() {
-        assert!(!cluster.discard(index).data_dir().exists(), "members write no files");
+        assert!(!cluster.discard(index).data_dir().join("member/snap/db").exists(), "members store no data");
     }
     let fresh = cluster.start_empty_members(2).await;
     load.more(50).await;

@@ -29,8 +29,14 @@ async fn each_restore_of_one_member_continues_above_the_last() {
     let mut cluster = Cluster::start(1).await;
     cluster.put_everywhere("key", "old").await;
     cluster.put_everywhere("key", "saved").await;
-    let file = cluster.backup(0).await;
-    for _ in 0..2 {
+    let mut file = cluster.backup(0).await;
+    let first = file.with_extension("first");
+    std::fs::copy(&file, &first).unwrap();
+    for round in 0..4 {
+        // The last two rounds restore a backup whose revision came from the clock.
+        if round == 2 {
+            file = cluster.backup(0).await;
+        }
         cluster.put_everywhere("key", "lost").await;
         let seen = revision(&mut cluster, 0).await;
         cluster.restore(&file, &[0], &[]);
@@ -39,7 +45,7 @@ async fn each_restore_of_one_member_continues_above_the_last() {
         assert!((seen + 1..EXACT_BELOW).contains(&revision(&mut cluster, 0).await));
         assert!(!has_history(&mut cluster, 0).await);
     }
-    cluster.restore(&file, &[0], &["--bump-revision=0"]);
+    cluster.restore(&first, &[0], &["--bump-revision=0"]);
     cluster.restart(0).await;
     assert_eq!(revision(&mut cluster, 0).await, 3);
     assert!(has_history(&mut cluster, 0).await);
@@ -92,7 +98,7 @@ async fn a_forced_start_bumps_the_revision_only_if_it_may_lack_writes() {
         cluster.assert_everywhere("key", Some("kept")).await;
         let forced = revision(&mut cluster, 0).await;
         assert_eq!(has_history(&mut cluster, 0).await, size == 2);
-        assert!(if size == 2 { forced == seen } else { (seen + MARGIN..EXACT_BELOW).contains(&forced) });
+        assert!(if size == 2 { forced == seen } else { (seen + MARGIN / 20..MARGIN / 2).contains(&forced) });
 
         // The bump is durable, and reaches a new member.
         cluster.kill(0);

@@ -47,7 +47,7 @@ async fn other_sites_and_rebound_names_neither_read_nor_write() -> Outcome {
 #[ignore = "full tier"]
 async fn the_console_works_at_its_own_names_and_behind_tls() -> Outcome {
     let Some(page) = Browser::start().await? else { return Ok(()) };
-    let member = Member::start(&["--initial-advertise-peer-urls=http://member.test:2380"]).await?;
+    let member = Member::start(&["--advertise-client-urls=http://member.test:2379"]).await?;
     let dir = tempfile::tempdir()?;
     let issued =
         Authority::new("test")?.issue(&Subject { hosts: vec!["ops.test".into()], ..Subject::default() })?;

@@ -140,7 +140,7 @@ fn other_formats() -> Vec<Sample> {
         sample(array(&kvs), Read(APP)),
         sample(response(HEADER, &binary), Read(&[("a", b"k8s\0\n\t"), ("b", b"\xff\0\x01")])),
         sample(response(&format!(r#"{HEADER},"more":true"#), &kvs), Warned(APP, &["--limit"])),
-        sample(response(HEADER, &[r#"{"key":"YQ=="}"#.into()]), Warned(&[("a", b"")], &["--keys-only"])),
+        sample(response(HEADER, &[r#"{"key":"YQ=="}"#.into()]), Refused(&["--keys-only"])),
         sample(array(&consul("0")), Read(APP)),
         sample(consul("0.0").join("\n"), Read(APP)),
         sample(array(&consul("42")), Warned(APP, &["flags"])),
@@ -184,18 +184,18 @@ fn encodings() -> Vec<Sample> {
 /// Output of `get --keys-only` beside output with values.
 fn keys_only() -> Vec<Sample> {
     const PAIRS: Pairs = &[("a", b""), ("b", b"1")];
-    const WARNED: Expected = Warned(PAIRS, &["--keys-only"]);
+    const REFUSED: Expected = Refused(&["--keys-only"]);
     let kvs = [r#"{"key":"YQ==","mod_revision":2}"#, r#"{"key":"Yg==","value":"MQ==","mod_revision":2}"#]
         .map(String::from);
     let bare = response(HEADER, &kvs[..1]);
     let full = response(HEADER, &kvs[1..]);
     vec![
-        sample([&*bare, &full].join("\n"), WARNED),
-        sample([&*full, &bare].join("\n"), WARNED),
-        sample(array(&[bare.clone(), full.clone()]), WARNED),
-        sample(array(&kvs[..1]) + &array(&kvs[1..]), WARNED),
-        sample([&*kvs[0], &full].join("\n"), WARNED),
-        sample([&*kvs[1], &bare].join("\n"), WARNED),
+        sample([&*bare, &full].join("\n"), REFUSED),
+        sample([&*full, &bare].join("\n"), REFUSED),
+        sample(array(&[bare.clone(), full.clone()]), REFUSED),
+        sample(array(&kvs[..1]) + &array(&kvs[1..]), REFUSED),
+        sample([&*kvs[0], &full].join("\n"), REFUSED),
+        sample([&*kvs[1], &bare].join("\n"), REFUSED),
         sample(response(HEADER, &kvs) + &response(HEADER, &[]), Read(PAIRS)),
         sample(kvs.join("\n"), Read(PAIRS)),
     ]

@@ -49,6 +49,8 @@ async fn engines_start_from_the_cache_after_a_stop_or_a_kill_but_not_after_anoth
         batch.delete(Table::Key, Revision::new(2, 0).to_bytes().to_vec());
         opened.engine.commit(&batch, Durability::Synced).expect("written");
         drop(opened);
+        // To the checksum, that is damage.
+        std::fs::remove_file(dir.path().join("member/checksum")).expect("removed");
         let server = start();
         assert!(!server.process().log().contains(LOADED), "{engine}");
         assert!(server.process().log().contains("another program or engine wrote the database last"));

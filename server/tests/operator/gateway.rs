@@ -122,7 +122,7 @@ fn calls_are_answered_in_json() {
     );
     let answer = http(server.endpoint(), "POST", "/v3/kv/put", r#"{"key":"Zm9v"}"#);
     assert_eq!(answer.header("Grpc-Metadata-Content-Type"), Some("application/grpc"));
-    assert_eq!(answer.header("Access-Control-Allow-Origin"), Some("*"));
+    assert_eq!(answer.header("Access-Control-Allow-Origin"), None);
     let header = answer.body.split_once("\"raft_term\":").map(|(_, rest)| rest.to_owned());
     assert!(header.is_some_and(|rest| rest.starts_with("\"")), "{}", answer.body);
     assert_eq!(http(server.endpoint(), "POST", "/v3alpha/kv/put", "{}").status, 404);
@@ -255,7 +255,7 @@ fn gateway_whitelist_and_cors_flags_restrict_access() {
             && answer.contains("Access-Control-Allow-Origin: https://a.example:443")
     );
     let answer = ask("/version", &[("Host", "localhost"), ("Origin", "https://b.example:443")]);
-    assert!(answer.starts_with("HTTP/1.1 200") && !answer.contains("Access-Control"), "{answer}");
+    assert!(answer.starts_with("HTTP/1.1 403") && !answer.contains("Access-Control"), "{answer}");
     let answer = ask("/v3/kv/range", &[("Host", "localhost")]);
     assert!(answer.starts_with("HTTP/1.1 404") && answer.contains("404 page not found"), "{answer}");
 }

@@ -5,7 +5,7 @@ use crate::support::{Server, http};
 #[test]
 fn probe_responses_match_etcd() {
     let dir = tempfile::tempdir().expect("a directory");
-    let server = Server::start(dir.path(), &[]);
+    let server = Server::start(dir.path(), &["--cors=*"]);
     let check = |method: &str, path: &str, status: u16, body: &str| {
         let answer = http(server.endpoint(), method, path, "");
         assert_eq!((answer.status, answer.body.as_str()), (status, body), "{method} {path}");

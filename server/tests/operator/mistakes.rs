@@ -42,7 +42,12 @@ fn valid_config_passes_as_file_and_as_flags() {
     let by_flags = run(&flags, &[("ETCD_DATA_DIR".to_owned(), data.clone())]);
     for exit in [by_file, by_flags] {
         assert_eq!(exit.code, 0, "{exit:?}");
-        assert_eq!(exit.stdout, "a member can start with this configuration\n");
+        let (notes, rest): (Vec<_>, Vec<_>) =
+            exit.stdout.lines().partition(|line| line.starts_with("note: "));
+        assert_eq!(rest, ["a member can start with this configuration"]);
+        assert!(
+            matches!(notes[..], [origins, hosts] if origins.contains("--cors") && hosts.contains("--host-whitelist"))
+        );
     }
     assert!(!fs::exists(data).unwrap_or(true), "a check makes no folder");
 }

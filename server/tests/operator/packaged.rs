@@ -74,7 +74,7 @@ fn renamed_member_is_refused_beside_its_data() -> Outcome {
     let check = |url: &str| {
         Command::new(server_program()).current_dir(&dir).args(["check-config", "--name=new", url]).output()
     };
-    assert!(String::from_utf8_lossy(&check(url)?.stderr).contains("old.etcd"));
+    assert!(String::from_utf8_lossy(&check(url)?.stdout).contains("old.etcd"));
     assert!(check("--initial-advertise-peer-urls=http://192.0.2.2:2380")?.status.success());
     Ok(())
 }

@@ -306,6 +306,7 @@ async fn a_tenant_of_a_namespace_reaches_nothing_outside_it() -> Outcome {
         [outside.lease_grant(600, None).await?.id(), inside.lease_grant(600, None).await?.id()];
     outside.put("other", "", Some(etcd_client::PutOptions::new().with_lease(foreign))).await?;
     inside.put("key", "", Some(etcd_client::PutOptions::new().with_lease(own))).await?;
+    outside.lease_grant(600, None).await?;
     for refused in [
         inside.snapshot().await.map(drop),
         inside.lease_revoke(foreign).await.map(drop),

@@ -201,7 +201,13 @@ async fn grpc_targets_and_every_compression_reach_the_collector() -> Outcome {
         ];
         let setup = format!("export OTEL_EXPORTER_OTLP_COMPRESSION={compression}");
         let server = Server::start_after(&setup, &dir.path().join(&name), &flags);
-        http_with(server.endpoint(), "POST", "/v3/kv/put", &[("traceparent", PARENT)], r#"{"key":"YQ=="}"#);
+        http_with(
+            server.endpoint(),
+            "POST",
+            "/v3/kv/put",
+            &[("Grpc-Metadata-Traceparent", PARENT)],
+            r#"{"key":"YQ=="}"#,
+        );
         let arrival = async { while spans.recv().await.is_some_and(|(service, _)| service != name) {} };
         tokio::time::timeout(std::time::Duration::from_secs(60), arrival).await?;
     }

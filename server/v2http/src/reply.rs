@@ -95,6 +95,8 @@ pub(super) fn put_headers(response: &mut Response<Body>, headers: &[(&'static st
 pub(crate) fn to_v2(error: Error) -> V2Error {
     match error {
         Error::V2(error) => error,
+        // Clients take a status of 500 for a missing leader, and hide its cause.
+        Error::V2NotEnabled => V2Error::request(Code::RootReadOnly, error.to_string()),
         error => V2Error::request(Code::RaftInternal, error.to_string()),
     }
 }

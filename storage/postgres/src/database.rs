@@ -123,6 +123,9 @@ impl Database {
     /// As those.
     pub async fn inspect(settings: &Settings, must_exist: bool) -> Result<Inspection, StoreError> {
         let hosts = Hosts::new(settings);
+        if settings.hosts.len() > 1 {
+            hosts.check_all().await?;
+        }
         let pool = Pool::new(hosts.clone(), 1);
         let mut connection = pool.get().await?;
         let found = setup::inspect(&mut connection, &settings.schema).await?;

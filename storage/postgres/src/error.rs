@@ -108,7 +108,7 @@ impl Error {
         error.source()?.downcast_ref::<io::Error>().map(io::Error::kind)
     }
 
-    fn severity(&self) -> Severity {
+    pub(crate) fn severity(&self) -> Severity {
         match self {
             Error::Driver(error) => match (error.as_db_error(), self.io_kind()) {
                 (Some(error), _) => severity_of(error),
@@ -188,7 +188,7 @@ impl fmt::Display for Described<'_> {
                     "; enable TLS there, or add sslmode=disable to the URL"
                 }
                 text if text.contains("TLS handshake") && text.contains("x509:") => {
-                    "; name its CA with sslrootcert=FILE in the URL, or choose another sslmode"
+                    "; the URL needs a host name that the certificate has and its CA in sslrootcert=FILE, or another sslmode"
                 }
                 _ => "",
             };

@@ -17,6 +17,7 @@ use crate::{
     uplink::Uplink,
 };
 use futures::{StreamExt, stream::FuturesUnordered};
+use oxetcd_datastore::Severity;
 use parking_lot::Mutex;
 use std::{net::IpAddr, sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
@@ -246,6 +247,18 @@ impl Hosts {
             }
         }
         newest
+    }
+
+    /// Fails if any server refuses this member, or is refused. A member notices that only after a failover.
+    pub(crate) async fn check_all(&self) -> Result<()> {
+        let attempts = self.settings.hosts.iter().map(async |host| {
+            let address = host.addresses().await.ok()?.first().copied();
+            let error = Connection::open(&self.settings, host, address).await.err()?;
+            let is_refused = error.severity() == Severity::Refused && !matches!(error, Error::ReadOnly);
+            is_refused.then(|| (host.to_string(), error))
+        });
+        let refusals: Vec<_> = futures::future::join_all(attempts).await.into_iter().flatten().collect();
+        if refusals.is_empty() { Ok(()) } else { Err(Error::Connect(refusals)) }
     }
 
     async fn open(&self, address: Address) -> Result<(Connection, Server)> {

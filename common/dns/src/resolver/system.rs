@@ -39,12 +39,7 @@ impl Resolver {
         }
         let mut text = String::from_utf8_lossy(&std::fs::read(RESOLV_CONF).unwrap_or_default()).into_owned();
         for (keyword, variable) in [("search", "LOCALDOMAIN"), ("options", "RES_OPTIONS")] {
-            text.extend(std::env::var(variable).map(|value| {
-                format!(
-                    "
-{keyword} {value}"
-                )
-            }));
+            text.extend(std::env::var(variable).map(|value| format!("\n{keyword} {value}")));
         }
         Ok(from_resolv_conf(&text))
     }
@@ -119,13 +114,6 @@ mod tests {
             );
             assert_eq!(from_resolv_conf(&text).servers[0].to_string(), "192.0.2.1:53", "{text}");
         }
-        assert_eq!(
-            from_resolv_conf(
-                "options x
-"
-            )
-            .servers,
-            [super::LOCAL]
-        );
+        assert_eq!(from_resolv_conf("options x\n").servers, [super::LOCAL]);
     }
 }

@@ -34,7 +34,7 @@ pub(crate) use host::{Done, Host, Job, Keys, Settings};
 pub(crate) use objects::{Directory, Flow, Object, Objects, complete};
 pub use plan::Target;
 pub(crate) use plan::{Plan, ambiguous, choose_history, is_before, unreachable};
-pub(crate) use survey::{Scope, clusters_with_data, survey};
+pub(crate) use survey::{Scope, has_data, survey};
 pub(crate) use tail::{Now, Tail};
 pub(crate) use uploader::Uploader;
 

@@ -288,11 +288,12 @@ impl Timeline {
 /// Chooses the history that holds `target`, and fails if several do. `histories` are ordered by their last
 /// change.
 pub(crate) fn choose_history(histories: &[Catalog], target: Target) -> Result<&Catalog, Error> {
-    // A history that began below the end of another does not continue it. It may be that of a member which
+    // A history that began empty, or below the end of another, does not continue it. It may be that of a member which
     // lost its disk and started empty, while the data that the user wants are in the other.
     if let (Target::Newest, [older @ .., newest]) = (target, histories)
-        && let Some(ahead) =
-            older.iter().rfind(|older| older.newest().revision > newest.first_revision.max(1))
+        && let Some(ahead) = older
+            .iter()
+            .rfind(|older| newest.first_revision <= 1 || older.newest().revision > newest.first_revision)
     {
         let revision = ahead.newest().revision;
         return Err(Error::Restarted {

@@ -58,10 +58,9 @@ pub(crate) async fn survey(
     Ok((catalogs, highest))
 }
 
-/// The ids of the clusters that have archived a write.
-pub(crate) async fn clusters_with_data(store: &impl Objects) -> Result<BTreeSet<u64>, Error> {
-    let markers = Markers::list(store).await?;
-    Ok(markers.all().filter(|head| head.last.revision > 1).map(|head| head.history.cluster_id).collect())
+/// Whether any cluster has archived a change. The revision would not show one of users or of v2 keys.
+pub(crate) async fn has_data(store: &impl Objects) -> Result<bool, Error> {
+    Ok(Markers::list(store).await?.all().next().is_some())
 }
 
 /// Lists a history until every object that seems missing was missing in the previous listing too.

@@ -34,8 +34,14 @@ impl Connector {
             insecure_skip_verify: is_on(ClientConfigKey::AllowInvalidCertificates),
             ..TlsOptions::default()
         };
+        if option(ClientConfigKey::ProxyCaCertificate).is_some() {
+            return Err(
+                "a variable for the proxy's CA certificate is not supported; use SSL_CERT_FILE".into()
+            );
+        }
+        let tls = ClientTls::new(tls, Protocol::Http1).map_err(|error| format!("AWS_CA_BUNDLE: {error}"))?;
         let mut builder = reqwest::Client::builder()
-            .tls_backend_preconfigured(ClientTls::new(tls, Protocol::Http1)?.rustls_config())
+            .tls_backend_preconfigured(tls.rustls_config())
             .https_only(!is_on(ClientConfigKey::AllowHttp))
             .user_agent(concat!("oxetcd/", env!("CARGO_PKG_VERSION")))
             .dns_resolver(CachedResolver);

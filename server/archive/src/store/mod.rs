@@ -30,7 +30,7 @@ use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt, local::LocalFileSyst
 use parking_lot::Mutex;
 use retry::{Cause, is_internal_server_error};
 use std::{
-    collections::{BTreeSet, HashSet},
+    collections::HashSet,
     io,
     path::PathBuf,
     sync::{
@@ -201,12 +201,12 @@ impl Store {
         if is_listed { Ok(()) } else { Err(Error::NotListed(name)) }
     }
 
-    /// The ids of the clusters that have archived a write here.
+    /// Whether any cluster has archived a change here.
     ///
     /// # Errors
     /// When the store fails, or does not answer within `timeout`.
-    pub fn clusters_with_data(&self, timeout: Duration) -> Result<BTreeSet<u64>, Error> {
-        protocol::complete(protocol::clusters_with_data(&Store { timeout, ..self.clone() }))
+    pub fn has_data(&self, timeout: Duration) -> Result<bool, Error> {
+        protocol::complete(protocol::has_data(&Store { timeout, ..self.clone() }))
     }
 
     /// Fails all calls, also those in progress, with [`Error::Cancelled`].

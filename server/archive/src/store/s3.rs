@@ -25,6 +25,8 @@ pub(super) enum S3Error {
         "the AWS profile {profile:?} uses {setting}, which is not supported; give it keys, or set AWS_ACCESS_KEY_ID"
     )]
     UnsupportedProfile { profile: String, setting: String },
+    #[error("cannot read {}: {source}", file.display())]
+    Unreadable { file: std::path::PathBuf, source: std::io::Error },
     #[error("there are no AWS credentials, and AWS_EC2_METADATA_DISABLED forbids using the instance's role")]
     NoCredentials,
 }
@@ -57,6 +59,8 @@ fn credentials() -> Result<(&'static str, Option<SharedKeys>), S3Error> {
     let keys = SharedKeys::of_environment()?;
     let source = if keys.as_ref().is_some_and(SharedKeys::are_complete) {
         "profile"
+    } else if variable("AWS_ROLE_ARN").is_some() {
+        return Err(S3Error::Incomplete("AWS_ROLE_ARN", "AWS_WEB_IDENTITY_TOKEN_FILE"));
     } else if variable("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI").is_some()
         || has_both("AWS_CONTAINER_CREDENTIALS_FULL_URI", "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE")?
     {

@@ -38,10 +38,16 @@ fn checked<'a>(name: &str, value: &'a str) -> Result<&'a str, &'static str> {
     // These hold a JSON document and a PEM file.
     let may_have_lines = name.ends_with("SERVICE_ACCOUNT_KEY") || name.ends_with("CERTIFICATE");
     let is_part_of_url = name.contains("ENDPOINT") || name.ends_with("REGION");
+    let is_aws_url = name.starts_with("AWS_") && name.contains("ENDPOINT");
     if !may_have_lines && value.contains(char::is_control) {
         Err("has a line break or another control character in its value")
     } else if is_part_of_url && value.contains(char::is_whitespace) {
         Err("has a space in its value")
+    } else if is_aws_url
+        && !value.is_empty()
+        && !url::Url::parse(value).is_ok_and(|url| url.scheme().starts_with("http"))
+    {
+        Err("must be a URL that begins with http:// or https://")
     } else {
         Ok(value)
     }

@@ -33,20 +33,30 @@ impl SharedKeys {
     /// If the profile or its file is named and has no keys, or if AWS's tools would use other credentials.
     pub(super) fn of_environment() -> Result<Option<SharedKeys>, S3Error> {
         let in_home = |name: &str| Some(env::home_dir()?.join(".aws").join(name));
-        let (named_file, named_profile) = (variable("AWS_SHARED_CREDENTIALS_FILE"), variable("AWS_PROFILE"));
-        let is_named = named_file.is_some() || named_profile.as_ref().is_some_and(|name| name != "default");
-        let file = named_file.map(PathBuf::from).or(in_home("credentials"));
-        let profile = named_profile.unwrap_or_else(|| "default".to_owned());
+        let named_file = variable("AWS_SHARED_CREDENTIALS_FILE");
+        let profile =
+            variable("AWS_PROFILE").or(variable("AWS_DEFAULT_PROFILE")).unwrap_or("default".to_owned());
+        let is_named = named_file.is_some() || profile != "default";
+        let credentials = named_file.map(PathBuf::from).or(in_home("credentials"));
         let config = variable("AWS_CONFIG_FILE").map(PathBuf::from).or(in_home("config"));
-        for text in [&file, &config].into_iter().flatten().map(|path| text_of(path)) {
-            let mut settings = section(&text, &profile).chain(section(&text, &format!("profile {profile}")));
-            if let Some((setting, _)) = settings.find(|(name, _)| UNSUPPORTED.contains(&name.as_str())) {
+        let mut found = Vec::new();
+        for file in credentials.iter().cloned().chain(config) {
+            if let Err(source) = fs::File::open(&file)
+                && file.is_file()
+            {
+                return Err(S3Error::Unreadable { file, source });
+            }
+            if let Some((setting, _)) =
+                settings(&text_of(&file), &profile).find(|(name, _)| UNSUPPORTED.contains(&name.as_str()))
+            {
                 return Err(S3Error::UnsupportedProfile { profile, setting });
             }
+            found.push(SharedKeys::read(file, profile.clone()));
         }
-        let keys = file.clone().map(|file| SharedKeys::read(file, profile.clone()));
+        // Without any keys, the first file is watched for them.
+        let keys = found.iter().find(|keys| !keys.values.is_empty()).or(found.first()).cloned();
         if is_named && !keys.as_ref().is_some_and(SharedKeys::are_complete) {
-            let file = file.map_or("~/.aws/credentials".to_owned(), |file| file.display().to_string());
+            let file = credentials.map_or("~/.aws/credentials".to_owned(), |file| file.display().to_string());
             return Err(S3Error::NoKeys { profile, file });
         }
         Ok(keys)
@@ -82,12 +92,13 @@ fn text_of(path: &Path) -> String {
     String::from_utf8_lossy(&fs::read(path).unwrap_or_default()).into_owned()
 }
 
-/// The settings in one section of an INI file, with their names in lower case.
-fn section<'a>(text: &'a str, name: &str) -> impl Iterator<Item = (String, &'a str)> + use<'a> {
-    let header = format!("[{name}]");
+/// The settings of a profile in either of AWS's files, with their names in lower case.
+fn settings<'a>(text: &'a str, profile: &str) -> impl Iterator<Item = (String, &'a str)> + use<'a> {
+    let headers = [format!("[{profile}]"), format!("[profile {profile}]")];
     let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
-    let lines = lines.skip_while(move |line| !line.starts_with(&header)).skip(1);
-    let settings = lines.take_while(|line| !line.starts_with('[')).filter_map(|line| line.split_once('='));
+    let lines = lines.skip_while(move |line| !headers.iter().any(|header| line.starts_with(header))).skip(1);
+    let settings =
+        lines.take_while(|line| !line.starts_with('[')).filter_map(|line| line.split_once(['=', ':']));
     settings.map(|(name, value)| (name.trim().to_ascii_lowercase(), value.trim()))
 }
 
@@ -101,7 +112,7 @@ fn parse(text: &str, profile: &str) -> Vec<(AmazonS3ConfigKey, String)> {
         };
         Some((key, value.to_owned()))
     };
-    section(text, profile).filter_map(key).collect()
+    settings(text, profile).filter_map(key).collect()
 }
 
 #[cfg(test)]

@@ -153,10 +153,9 @@ fn failing_store(listing_status: &'static str) -> Store {
             let _ = write!(stream, "HTTP/1.1 {status} Text\r\nConnection: close\r\n\r\n<ListBucketResult/>");
         }
     });
-    // Creating the usual clients installs the TLS provider, which any client needs.
     let store = Store::open("s3://bucket").unwrap();
-    let _ = store.clients();
     let client = AmazonS3Builder::new()
+        .with_http_connector(super::connector::Connector { read_timeout: None, ca_file: None })
         .with_endpoint(endpoint)
         .with_allow_http(true)
         .with_bucket_name("bucket")

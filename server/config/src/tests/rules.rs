@@ -316,6 +316,9 @@ fn client_cert_auth_that_would_admit_strangers_is_refused() {
     for (line, is_refused) in [
         ("client-cert-auth: true", true),
         ("client-transport-securty: {client_cert_auth: true}", true),
+        ("security: {client-transport-security: {client-cert-auth: true}}", true),
+        ("--- {client-transport-security: {client-cert-auth: true}}", true),
+        ("peer-transport-security: {client-cert-auth: true}", false),
         ("client-cert-auth: false", false),
         ("peer-client-cert-auth: true", false),
     ] {

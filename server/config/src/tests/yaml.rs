@@ -129,8 +129,8 @@ fn hostile_files_are_refused_with_their_cause() {
     for (text, expected) in [
         ("<<: 1", "merge key"),
         ("<<: [[]]", "merge key"),
-        ("name: *a", "alias *a"),
-        ("a: &a [*a]", "alias *a"),
+        ("name: *a", "an alias refers"),
+        ("a: &a [*a]", "an alias refers"),
         ("~: 1", "a key is empty"),
         ("a: [!b, c]", "tag is followed by a comma"),
         ("a: \"\\", "quoted scalar"),

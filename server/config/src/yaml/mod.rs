@@ -3,9 +3,11 @@
 //! The syntax is libyaml's, of which go-yaml is a port. Anchors and merge keys are resolved here. Merging
 //! follows go-yaml v2, not the YAML specification: `<<` overrides the keys that precede it.
 
+mod cert_auth;
 mod scalar;
 mod syntax;
 
+pub(super) use cert_auth::line_of_client_cert_auth;
 pub(super) use scalar::{Scalar, Type};
 
 use libyaml_safer::EventData;

@@ -214,6 +214,8 @@ class Reader {
       : encodedKey && `Keys such as "${encodedKey}"`;
     const apart = headers || !encoded ? "Import those lines on their own. " : "";
     this.endList([]);
+    if (this.keysOnly)
+      throw new Error("A response has no values, as with --keys-only. For empty values, use an export.");
     return [
       garbled && "The text may be garbled, as after PowerShell's > or jq's @base64d of binary values.",
       !(headers && announced === records.length) &&
@@ -225,7 +227,6 @@ class Reader {
       (announced ?? records.length) !== records.length &&
         `The file was edited: its last line counts ${announced} keys, but it has ${records.length}.`,
       this.limited && "The file was written with --limit, and lacks further keys.",
-      this.keysOnly && "All values are empty in a response, as with --keys-only.",
       this.flagged && `etcd has no place for Consul's flags; ${number(this.flagged)} are dropped.`,
     ];
   }

@@ -87,6 +87,11 @@ impl Logins {
         !self.are_simple() && self.revocations.lock().is_revoked(&caller.name, caller.revision)
     }
 
+    /// Whether this member has seen the password change after the JWT that has identified `caller`.
+    pub(crate) fn is_known_to_be_revoked(&self, caller: &Caller) -> bool {
+        !self.are_simple() && self.revocations.lock().is_known_to_be_revoked(&caller.name, caller.revision)
+    }
+
     /// Generates the random part of a simple token; empty for other token types.
     pub(crate) fn letters(&self) -> String {
         if !self.are_simple() {

@@ -32,6 +32,11 @@ impl Revocations {
         *self = Revocations { for_all: revision, by_user: HashMap::new() };
     }
 
+    /// Whether that token is revoked by a change of this very user.
+    pub(super) fn is_known_to_be_revoked(&self, user: &str, revision: u64) -> bool {
+        self.by_user.get(user).is_some_and(|changed| revision < *changed)
+    }
+
     /// Whether the token that `user` got at `revision` is revoked.
     pub(super) fn is_revoked(&self, user: &str, revision: u64) -> bool {
         revision < *self.by_user.get(user).unwrap_or(&self.for_all)

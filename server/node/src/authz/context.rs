@@ -133,11 +133,17 @@ impl Context {
         authorizer.read_barrier(self.retries)
     }
 
-    /// As [`Context::caller`], but rejects anonymous callers and revoked tokens while auth is enabled.
+    /// As [`Context::caller`], but while auth is enabled, rejects anonymous callers, and tokens whose password
+    /// is known to have changed. A mere doubt, as after a restart, must not cost a client its leases.
     pub(crate) async fn require_user(&self, authorizer: &Authorizer) -> Result<Option<Caller>, Error> {
         match self.caller(authorizer).await? {
             None if authorizer.machine().auth().is_enabled() => Err(AuthError::UserEmpty.into()),
-            caller => Ok(self.reject_revoked_token(authorizer, caller.as_ref()).map(|()| caller)?),
+            Some(caller)
+                if self.is_identified_by_token() && authorizer.logins().is_known_to_be_revoked(&caller) =>
+            {
+                Err(AuthError::OldRevision.into())
+            }
+            caller => Ok(caller),
         }
     }
 
@@ -176,18 +182,21 @@ impl Context {
 
     /// Rejects a JWT that may be older than its user's password. The error is the one after which etcd's
     /// clients log in again. A revoked simple token identifies no caller in the first place.
-    fn reject_revoked_token(
+    pub(crate) fn reject_revoked_token(
         &self,
         authorizer: &Authorizer,
         caller: Option<&Caller>,
     ) -> Result<(), AuthError> {
-        let is_identified_by_token = self.token().is_some() && self.identified.is_none();
         match caller {
-            Some(caller) if is_identified_by_token && authorizer.logins().is_revoked(caller) => {
+            Some(caller) if self.is_identified_by_token() && authorizer.logins().is_revoked(caller) => {
                 Err(AuthError::OldRevision)
             }
             _ => Ok(()),
         }
+    }
+
+    fn is_identified_by_token(&self) -> bool {
+        self.token().is_some() && self.identified.is_none()
     }
 
     /// The token that the caller has presented.

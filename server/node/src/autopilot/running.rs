@@ -257,7 +257,6 @@ mod tests {
             ("--client-cert-auth".to_owned(), false, false),
             ("--trusted-ca-file=ca".to_owned(), false, false),
             (format!("{TLS} --peer-trusted-ca-file=ca"), true, true),
-            (TLS.to_owned(), true, false),
             (format!("{TLS} --peer-trusted-ca-file=ca --peer-auto-tls"), true, false),
             ("--peer-client-cert-auth --peer-trusted-ca-file=ca".to_owned(), true, false),
         ] {

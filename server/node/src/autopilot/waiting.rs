@@ -10,7 +10,7 @@ use super::{
 use crate::{
     FatalError, MembershipError,
     bootstrap::{Joining, earlier_data},
-    coordination::{origin, versions::check_versions},
+    coordination::{lists::ask_for_lists, origin, versions::check_versions},
     peer::PeerClient,
 };
 use oxetcd_autopilot::{Contacts, Identity, Joiner, PeerFinder, Record, Step, Stranger, Wait};
@@ -168,11 +168,16 @@ impl PendingMember {
         if own.name.is_empty() {
             check_versions(client, &members, own.id, config.raft.request_timeout()).await?;
         }
-        // Autopilot draws a new cluster id each time, so any other cluster in the archive came before this one.
         if let Some(seat) = record.seat.as_ref().filter(|seat| seat.is_initial_member)
-            && let Some(evidence) = earlier_data::find(config, |archived| archived != seat.cluster_id).await
+            && let Some(evidence) = earlier_data::find(config).await
         {
-            return Err(MembershipError::EmptyBesideData(evidence).into());
+            // If the others run the cluster already, this member is only late.
+            let others = members.iter().filter(|member| member.id != own.id);
+            let urls: Vec<String> = others.flat_map(|member| member.peer_urls.clone()).collect();
+            let lists = ask_for_lists(client, &urls, config.raft.request_timeout()).await;
+            if !lists.iter().any(|list| list.cluster_id == seat.cluster_id) {
+                return Err(MembershipError::EmptyBesideData(evidence).into());
+            }
         }
         if self.fault.is_some() {
             let reason = format!(

@@ -230,7 +230,7 @@ async fn refuse_empty_beside_data(
     let evidence = match contents().await? {
         Contents::Cluster => None,
         Contents::KineKeys => (!config.member.force_new_cluster).then_some(crate::EarlierData::Kine),
-        Contents::Nothing => super::earlier_data::find(config, |_| true).await,
+        Contents::Nothing => super::earlier_data::find(config).await,
     };
     match evidence {
         // Another member may have created the cluster meanwhile, and archived its first writes.

@@ -10,11 +10,12 @@ use oxetcd_datadir::{Marker, make_dir};
 use std::{path::Path, time::Duration};
 
 /// An archive that does not answer within this time shows nothing. It must not keep a new cluster from starting.
-const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Looks for evidence in the data directory and in the archive. There, only the clusters count whose id
-/// `is_predecessor` accepts. `--force-new-cluster` overrules all evidence.
-pub(crate) async fn find(config: &Config, is_predecessor: impl Fn(u64) -> bool) -> Option<EarlierData> {
+/// Looks for evidence in the data directory and in the archive. Every cluster there counts, whatever its id: a
+/// restore with a new token gives a cluster another id than its flags would. `--force-new-cluster` overrules
+/// all evidence.
+pub(crate) async fn find(config: &Config) -> Option<EarlierData> {
     if config.member.force_new_cluster {
         return None;
     }
@@ -22,9 +23,8 @@ pub(crate) async fn find(config: &Config, is_predecessor: impl Fn(u64) -> bool) 
         return Some(EarlierData::Served { datastore });
     }
     let url = config.archive.as_ref()?.url.clone();
-    let list = move || Store::open(&url)?.clusters_with_data(ARCHIVE_TIMEOUT);
-    let cluster_ids = tokio::task::spawn_blocking(list).await.ok()?.ok()?;
-    cluster_ids.into_iter().any(is_predecessor).then_some(EarlierData::Archive)
+    let list = move || Store::open(&url)?.has_data(ARCHIVE_TIMEOUT);
+    tokio::task::spawn_blocking(list).await.ok()?.ok()?.then_some(EarlierData::Archive)
 }
 
 /// Notes in the data directory that this member serves from `datastore`. Such a member needs no directory, so

@@ -11,8 +11,10 @@ use oxetcd_datadir::{Export, bump, encode_state, members::Membership};
 use oxetcd_machine::{Machine, meta::Applied};
 use oxetcd_mvcc::{Compaction, Progress};
 use oxetcd_storage::{Buffer, Durability};
-use std::time::SystemTime;
 
+/// The revisions that are skipped. If the operator then restores an earlier backup after all, the margin of that
+/// restore must still lead beyond them.
+const SKIPPED: i64 = bump::MARGIN / 10;
 /// The write buffer is committed after this many entries, or records of a compaction.
 const BATCH: usize = 1000;
 
@@ -60,7 +62,7 @@ impl ForcedData {
         }
         // The process that stored the marker may have died before it rewrote the log.
         if membership.members.keys().eq([&member_id]) {
-            let revision = bump::safe_revision(machine.store().revision(), Some(SystemTime::now()));
+            let revision = machine.store().revision() + SKIPPED;
             bump::in_place(buffer, revision)?;
             let snapshot = Export::new(buffer.checkpoint()?)?.raft_snapshot()?;
             snapshots.save(&snapshot)?;

@@ -19,7 +19,7 @@ use crate::{
 };
 use oxetcd_config::{ClusterState, Config, DnsRetry, Url};
 use oxetcd_consensus::{OsDisk, Wal};
-use oxetcd_datadir::{Marker, make_dir};
+use oxetcd_datadir::{Marker, checksum_file, make_dir};
 use oxetcd_gate::{
     Refusal,
     boot::{self, Memory},
@@ -45,7 +45,9 @@ pub(crate) async fn prepare(config: &Config, client: &PeerClient) -> Result<Opti
         let members = tokio::task::spawn_blocking(move || dry_run.refuse_early()).await??.unwrap_or_default();
         refuse_older(client, &members).await?;
         // The members of a restored snapshot have published no URLs, and etcd has not run on their log.
-        if members.iter().any(|member| !member.client_urls.is_empty()) {
+        // If oxetcd has run here before, it has left its mark already, or bootstrapped the cluster.
+        let is_first_start = !checksum_file::path(&config.member.data_dir.join("member/snap")).exists();
+        if is_first_start && members.iter().any(|member| !member.client_urls.is_empty()) {
             origin::note(config, true)?;
         }
         return Ok(None);
@@ -150,12 +152,11 @@ async fn bootstrap(config: &Config, client: &PeerClient) -> Result<(), FatalErro
         )
     };
     let id = id_at(initial.iter().find(|(member, _)| member == name).map_or(&[], |(_, urls)| urls));
-    let cluster_id = oxetcd_datadir::cluster_id(&Vec::from_iter(initial.iter().map(|(_, urls)| id_at(urls))));
     // Peers may be starting too, with no list or no listener yet, so the timeout is short.
     let others = other_urls(&initial, name);
     let mut lists = ask_for_lists(client, &others, config.raft.election_timeout() / 2).await;
     if lists.is_empty()
-        && let Some(evidence) = earlier_data::find(config, |archived| archived == cluster_id).await
+        && let Some(evidence) = earlier_data::find(config).await
     {
         // If the peers run the cluster and were only slow, the archived data are theirs.
         lists = ask_for_lists(client, &others, LIST_TIMEOUT).await;

@@ -94,14 +94,14 @@ pub enum MembershipError {
     )]
     NamelessRestore { named: usize },
     #[error(
-        "refusing to bootstrap an empty cluster: {0}. If the cluster is meant to be empty, start it once with \
-         --force-new-cluster"
+        "refusing to bootstrap an empty cluster: {0}. If the cluster is meant to be empty, start one member, and no \
+         other, once with --force-new-cluster"
     )]
     EmptyBesideData(EarlierData),
     #[error(
-        "{diverged}. This member's log begins with a restore {}. All members of a restored cluster need the same \
-         snapshot and the same --bump-revision, whose default differs between etcd's etcdutl and oxetcd's. If one \
-         had another, restore it again",
+        "this member differs from the others, and its log begins with a restore {}. All members of a restored \
+         cluster need the same snapshot and the same --bump-revision, whose default differs between etcd's etcdutl and \
+         oxetcd's. If this one had another, replace it, or restore all members again. In detail: {diverged}",
         bumped_to.map_or("that did not bump the revision".to_owned(), |to| format!("that bumped the revision to {to}"))
     )]
     RestoredDifferently { diverged: Box<MembershipError>, bumped_to: Option<i64> },
@@ -113,7 +113,7 @@ pub enum MembershipError {
 #[allow(missing_docs, reason = "each message explains its variant and fields")]
 pub enum EarlierData {
     #[error(
-        "the archive holds this cluster's data. If other members still run, check the way to them. Otherwise restore \
+        "the archive holds a cluster's data. If other members still run, check the way to them. Otherwise restore \
          it with `etcdutl archive restore`, as in docs/archive.md"
     )]
     Archive,

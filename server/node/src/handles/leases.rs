@@ -133,6 +133,9 @@ impl Leases<'_> {
             // keys that this member has not applied. So the keys in the response are checked again.
             let reader =
                 if caller.is_some() { caller.clone() } else { context.require_user(self.authorizer).await? };
+            if !response.keys.is_empty() {
+                context.reject_revoked_token(self.authorizer, reader.as_ref())?;
+            }
             let machine = self.reads.machine();
             let permissions = authz::permissions(&machine, reader);
             if permissions.admin().is_err() {
@@ -149,7 +152,8 @@ impl Leases<'_> {
         let caller = context.require_user(self.authorizer).await?;
         let client = Client::new(caller.as_ref(), context.client);
         let machine = self.reads.machine();
-        let reader = caller.filter(|caller| machine.auth().may_administer(caller).is_err());
+        let is_revoked = context.reject_revoked_token(self.authorizer, caller.as_ref()).is_err();
+        let reader = caller.filter(|caller| is_revoked || machine.auth().may_administer(caller).is_err());
         let items = {
             let book = machine.leases().lock();
             book.len() + if reader.is_some() { book.attached_len() } else { 0 }

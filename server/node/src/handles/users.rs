@@ -207,6 +207,11 @@ impl Users<'_> {
         self.authorizer.machine().auth().may_administer(user).is_ok()
     }
 
+    /// As [`Users::identify`], but rejects anonymous callers and revoked tokens while auth is enabled.
+    pub async fn require_user(self, context: &Context) -> Result<Option<Caller>, Error> {
+        context.require_user(self.authorizer).await
+    }
+
     /// The login of the caller that `context` has identified as `user`: see [`Context::identified_as`].
     pub fn login(self, context: &Context, user: &Caller) -> Login {
         context.login(self.authorizer, &user.name)

@@ -2,9 +2,12 @@
 //! open a socket.
 
 use crate::{
-    DatastoreError, FatalError, SettingError,
+    DatastoreError, EarlierData, FatalError, MembershipError, SettingError,
     authn::Logins,
-    bootstrap::dry_run::{DryRun, DryRunOutcome},
+    bootstrap::{
+        dry_run::{DryRun, DryRunOutcome},
+        earlier_data,
+    },
     coordination::join::has_log,
     startup::lease_config,
     tls::Secure,
@@ -51,16 +54,23 @@ pub fn check_archive(config: &Config) -> Result<(), FatalError> {
 }
 
 /// Lists the archive's store, and writes and deletes an empty object there.
+/// Returns a warning if the archive may keep the member from starting.
 ///
 /// # Errors
 /// As [`check_archive`], and when the store refuses or does not answer.
-pub fn probe_archive(config: &Config) -> Result<(), FatalError> {
+pub fn probe_archive(config: &Config) -> Result<Option<String>, FatalError> {
     let Some(archiving::Settings { store, unreadable, .. }) = archiving::settings(config)? else {
-        return Ok(());
+        return Ok(None);
     };
     unreadable.map_or(Ok(()), |error| Err(SettingError::from(error)))?;
     // The store blocks, which a caller's async runtime would not allow.
-    Ok(on_own_thread(move || store.probe())?.map_err(SettingError::from)?)
+    let probe = move || store.probe().and_then(|()| store.has_data(earlier_data::ARCHIVE_TIMEOUT));
+    let has_data = on_own_thread(probe)?.map_err(SettingError::from)?;
+    let may_bootstrap =
+        config.cluster.state == ClusterState::New && config.datastore.endpoint.is_none() && !has_log(config);
+    let refusal = MembershipError::EmptyBesideData(EarlierData::Archive);
+    let is_refused = has_data && may_bootstrap && !config.member.force_new_cluster;
+    Ok(is_refused.then(|| format!("unless its peers run, the member will exit with: {refusal}")))
 }
 
 fn on_own_thread<T: Send + 'static>(probe: impl FnOnce() -> T + Send + 'static) -> Result<T, FatalError> {

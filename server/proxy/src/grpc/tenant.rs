@@ -66,13 +66,13 @@ pub(super) async fn revoke(
     metadata: MetadataMap,
     request: LeaseRevokeRequest,
 ) -> Result<Bytes, Status> {
-    if !is_inside(upstream, &metadata, request.id).await? {
+    if !keys_of(upstream, &metadata, request.id).await?.iter().all(|key| upstream.is_in_namespace(key)) {
         return Err(refusal("revoking this lease"));
     }
     encoded(upstream.client_for(&metadata).lease_revoke(request).await)
 }
 
-/// Lists the leases that have no keys outside the namespace.
+/// Lists the leases whose keys are in the namespace. One without keys could be any tenant's, and is left out.
 pub(super) async fn leases(
     upstream: &Upstream,
     metadata: MetadataMap,
@@ -82,18 +82,20 @@ pub(super) async fn leases(
         upstream.client_for(&metadata).lease_leases(request).await.map_err(|error| status(&error))?;
     let metadata = &metadata;
     let checks = stream::iter(list.leases).map(|lease| async move {
-        Ok::<_, Status>(is_inside(upstream, metadata, lease.id).await?.then_some(lease))
+        let keys = keys_of(upstream, metadata, lease.id).await?;
+        let is_own = !keys.is_empty() && keys.iter().all(|key| upstream.is_in_namespace(key));
+        Ok::<_, Status>(is_own.then_some(lease))
     });
     let checked: Vec<_> = checks.buffered(CONCURRENT_LEASES).try_collect().await?;
     list.leases = checked.into_iter().flatten().collect();
     encoded(Ok(list))
 }
 
-/// Whether all keys of a lease are in the namespace. A lease has no owner, so one without keys is everybody's.
-async fn is_inside(upstream: &Upstream, metadata: &MetadataMap, id: LeaseId) -> Result<bool, Status> {
+/// All keys of a lease, with their prefixes.
+async fn keys_of(upstream: &Upstream, metadata: &MetadataMap, id: LeaseId) -> Result<Vec<Bytes>, Status> {
     let lease =
         upstream.client_for(metadata).lease_time_to_live(LeaseTimeToLiveRequest { id, keys: true }).await;
-    Ok(lease.map_err(|error| status(&error))?.keys.iter().all(|key| upstream.is_in_namespace(key)))
+    Ok(lease.map_err(|error| status(&error))?.keys)
 }
 
 fn encoded(response: Result<impl Message, oxetcd_client::Error>) -> Result<Bytes, Status> {

@@ -117,7 +117,14 @@ async fn probes_need_no_credentials_while_auth_is_enabled() {
 
 #[tokio::test]
 async fn by_default_only_other_sites_and_rebound_names_are_refused() {
-    let world = World::start(false, &["--initial-advertise-peer-urls=http://member.example:2380"]).await;
+    let world = World::start(
+        false,
+        &[
+            "--initial-advertise-peer-urls=http://member.example:2380",
+            "--initial-cluster=default=http://member.example:2380",
+        ],
+    )
+    .await;
     let socket = Protocol::WebSocket;
     for (protocol, headers, is_admitted) in [
         // Programs: curl, PowerShell, Node's fetch, and WebSocket libraries.
@@ -152,7 +159,7 @@ async fn by_default_only_other_sites_and_rebound_names_are_refused() {
 #[tokio::test]
 async fn no_user_cuts_off_a_member() {
     let world = World::start(false, &[]).await;
-    let own_name = oxetcd_tls::certificate_name(&world.pki.path("peer.crt")).unwrap().unwrap();
+    let own_name = oxetcd_tls::certificate_name(&world.pki.path("server.crt")).unwrap().unwrap();
     for (name, hosts, expected) in [
         ("user", &[][..], "403"),
         ("user", &["localhost", "127.0.0.1"], "200"),

@@ -48,12 +48,18 @@ async fn stream_opened_before_auth_enable_uses_certificate_user() {
         let create = pb::WatchCreateRequest { key: key.to_owned().into(), ..Default::default() };
         pb::WatchRequest { request_union: Some(CreateRequest(create)) }
     };
-    ask.send(create("b")).await.expect("open");
+    ask.send(create("a")).await.expect("open");
     let asked = tokio_stream::wrappers::ReceiverStream::new(asked);
+    let forbidden = futures::StreamExt::chain(tokio_stream::once(create("b")), tokio_stream::pending());
+    let mut forbidden =
+        WatchClient::new(alice.clone()).watch(forbidden).await.expect("a stream").into_inner();
+    assert!(forbidden.message().await.expect("an answer").expect("one").created);
     let mut told = WatchClient::new(alice).watch(asked).await.expect("a stream").into_inner();
     assert!(told.message().await.expect("an answer").expect("one").created);
     let root = channel(server.endpoint(), &pki.caller("root")).await.expect("connected");
     users(&mut AuthClient::new(root)).await;
+    // Its client may have a password too, so it is told to come back, and not that its watcher is cancelled.
+    assert_eq!(forbidden.message().await.expect_err("ended").code(), tonic::Code::Unavailable);
     for (key, is_refused) in [("a", false), ("b", true)] {
         ask.send(create(key)).await.expect("open");
         let told = told.message().await.expect("an answer").expect("one");

@@ -80,7 +80,8 @@ async fn retention_deletes_only_what_its_own_history_no_longer_needs() {
     let strangers = archive.objects("");
     let stranger = archive.histories().remove(0).0;
 
-    let server = archive.start("data", &["--archive-retention=1000h", "--archive-base-interval=1ms"]);
+    let server = archive
+        .start("data", &["--archive-retention=1000h", "--archive-base-interval=1ms", "--force-new-cluster"]);
     for value in ["2", "3", "4"] {
         archive.reaches(put(&server.url(), value).await).await;
     }

@@ -24,10 +24,11 @@ async fn a_member_without_its_disk_waits_for_a_restore_above_all_archived_revisi
     let server = archive.start("data", &[]);
     put(&server.url(), "first").await;
     stop(server);
-    let mut command = Server::command(&archive.path("new-disk"), &[]);
+    // A restore may have given the archived cluster another id than these flags do.
+    let mut command = Server::command(&archive.path("new-disk"), &["--initial-cluster-token=other"]);
     command.args(archive.flags(&[]));
     let said = Server::launch(command).err().expect("it serves an empty store").output;
-    assert!(said.contains("the archive holds this cluster's data") && said.contains(FORCE), "{said}");
+    assert!(said.contains("the archive holds a cluster's data") && said.contains(FORCE), "{said}");
 
     assert_eq!(archive.value(&[]).as_deref(), Ok("first"));
     let file = archive.path("restored.db").display().to_string();
@@ -325,4 +326,21 @@ fn check_config_tries_the_store() {
         let (code, output) = check_config(&archive, &[flag]);
         assert!(code == Some(1) && output.contains(expected), "{flag}: {output}");
     }
+}
+
+#[tokio::test]
+#[ignore = "full tier"]
+async fn a_cluster_with_only_v2_keys_counts_as_data() {
+    let archive = Archive::new();
+    let server = archive.start("data", &[]);
+    assert_eq!(crate::support::http(server.endpoint(), "PUT", "/v2/keys/a?value=1", "").status, 201);
+    stop(server);
+    let mut command = Server::command(&archive.path("new-disk"), &[]);
+    command.args(archive.flags(&[]));
+    assert!(Server::launch(command).is_err_and(|exited| exited.output.contains(FORCE)));
+
+    let server = archive.start("new-disk", &[FORCE]);
+    put(&server.url(), "new").await;
+    stop(server);
+    assert!(archive.value(&[]).unwrap_err().contains("--history"));
 }

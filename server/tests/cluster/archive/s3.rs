@@ -167,6 +167,7 @@ fn a_mistake_in_the_credentials_selects_no_other_identity() {
     for (name, value, cause) in [
         ("AWS_PROFILE", "vualt", "has no keys"),
         ("AWS_PROFILE", "vault", "uses credential_process"),
+        ("AWS_DEFAULT_PROFILE", "vault", "uses credential_process"),
         ("AWS_WEB_IDENTITY_TOKEN_FILE", "token", "without AWS_ROLE_ARN"),
     ] {
         archive.env = vec![

@@ -24,7 +24,7 @@ async fn a_member_without_its_recipients_serves_and_adds_nothing() {
     stop(server);
     let objects = archive.objects("");
     let missing = "--archive-recipients-file=no-such-file";
-    for (name, flag) in [("data", "--name=default"), ("stranger", "--name=default"), ("data", missing)] {
+    for (name, flag) in [("data", "--name=default"), ("stranger", "--force-new-cluster"), ("data", missing)] {
         let server = archive.start(name, &[flag]);
         put(&server.url(), "secret").await;
         until("it refuses", || metric(&server, FAILURES) > 0.0 && metric(&server, AGE) > 0.2).await;

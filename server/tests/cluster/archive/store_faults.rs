@@ -65,7 +65,8 @@ async fn settings_are_trimmed_or_refused_by_name() {
 #[tokio::test]
 #[ignore = "full tier"]
 async fn uploads_continue_after_a_response_that_panics_the_client_library() {
-    let (archive, bucket) = mocked("s3");
+    let (mut archive, bucket) = mocked("s3");
+    archive.env.push(("AWS_DISABLE_BULK_DELETE", "false".to_owned()));
     let odd = b"<DeleteResult><Error><Key></Key><Code>A</Code><Message>B</Message></Error></DeleteResult>";
     inject(&bucket, |_, method, _, _| (method == "POST").then(|| (200, odd.to_vec())));
     let server = archive.start("data", &[]);
@@ -111,7 +112,7 @@ async fn write_once_store_gets_uploads_after_a_restart_and_a_lost_response() {
     let mut loses_response = true;
     inject(&bucket, move |bucket, method, target, body| {
         let name = target.trim_start_matches("/bucket/");
-        if method == "POST" || (method == "PUT" && bucket.objects.contains_key(name)) {
+        if method == "DELETE" || (method == "PUT" && bucket.objects.contains_key(name)) {
             return Some(refusal(403));
         }
         if method == "PUT" && name.contains("/log/") && std::mem::take(&mut loses_response) {

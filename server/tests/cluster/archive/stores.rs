@@ -44,6 +44,10 @@ impl Bucket {
             }
             ("GET", None) => self.objects.get(name).cloned(),
             ("GET", Some(prefix)) => Some(self.list(prefix, &query).into()),
+            ("DELETE", _) => {
+                self.objects.remove(name);
+                Some(Vec::new())
+            }
             ("POST", _) => {
                 let body = String::from_utf8_lossy(&body);
                 let names = body.split("<Key>").skip(1).filter_map(|rest| Some(rest.split_once('<')?.0));

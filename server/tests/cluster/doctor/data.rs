@@ -79,7 +79,8 @@ async fn a_corrupt_member() {
     if !require_ours() {
         return;
     }
-    let mut cluster = Cluster::start_with(&program(), 3, &["--corrupt-check-time=1s"]).await;
+    let flags = ["--corrupt-check-time=1s", "--feature-gates=InitialCorruptCheck=false"];
+    let mut cluster = Cluster::start_with(&program(), 3, &flags).await;
     cluster.put_everywhere("key", "value").await;
     cluster.member(2).terminate().await;
     damage(&cluster.member(2).data_dir());
@@ -135,7 +136,7 @@ async fn an_empty_cluster_beside_a_full_archive() {
     doctor.finds(&[]).await;
 
     cluster.wipe(0);
-    cluster.restart(0).await;
+    cluster.force_new(0).await;
     let report = doctor.finds(&["archive-ahead"]).await;
     report.assert_shows(
         "archive-ahead",

@@ -151,34 +151,6 @@ async fn no_stream_moves_while_its_client_could_meet_a_learner() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "full tier"]
-async fn a_stream_stays_if_its_client_may_be_unable_to_log_in_again() {
-    let (mut cluster, _) = start_controlled(&["--bcrypt-cost=4"]).await;
-    let [_, sick, _] = roles(&mut cluster).await;
-    let url = cluster.member(sick).url();
-    let caller = Caller::clientv3(cluster.member(sick)).await;
-    let log_in =
-        async |password| caller.with("token", &ask_until(|| ask::log_in_as_root(&url, password)).await);
-    let anonymous = caller.watch("key").await.unwrap();
-    ask::add_root(&url, "old").await;
-    let mut auth = AuthClient::new(caller.0.clone());
-    auth.auth_enable(AuthEnableRequest {}).await.unwrap();
-    let outdated = log_in("old").await;
-    let with_old_password = outdated.watch("key").await.unwrap();
-    let change =
-        AuthUserChangePasswordRequest { name: "root".into(), password: "new".into(), ..Default::default() };
-    auth.user_change_password(outdated.request(change)).await.unwrap();
-    let root = log_in("new").await;
-    let with_new_password = root.watch("key").await.unwrap();
-
-    cluster.isolate(sick, Fault::Silent);
-    assert_moves(with_new_password).await;
-    until_streams_were_considered(cluster.member(sick)).await;
-    cluster.heal();
-    assert_stayed(&root, "key", [anonymous, with_old_password]).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "full tier"]
 async fn a_stream_with_an_outdated_token_moves_only_if_that_is_no_jwt() {
     let keys = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/access/keys");
     let jwt = format!("--auth-token=jwt,priv-key={keys}/es256.pem,sign-method=ES256,ttl=1h");

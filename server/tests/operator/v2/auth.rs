@@ -40,7 +40,10 @@ fn users_and_roles_are_stored_and_enforced() {
     assert_eq!(status(&server, "", "PUT", "/v2/auth/users/ann", &ann), 200);
     assert_eq!(status(&server, "", "PUT", "/v2/auth/enable", &none), 200);
 
-    // A guest may do everything with keys, and nothing with users.
+    // A guest may do what it is granted with keys, and nothing with users.
+    assert_eq!(status(&server, "", "PUT", "/v2/keys/pub/a?value=1", &none), 401);
+    let grant = json!({"role": "guest", "grant": {"kv": {"read": ["/*"], "write": ["/*"]}}});
+    assert_eq!(status(&server, ROOT, "PUT", "/v2/auth/roles/guest", &grant), 200);
     assert_eq!(status(&server, "", "PUT", "/v2/keys/pub/a?value=1", &none), 201);
     assert_eq!(status(&server, "", "GET", "/v2/auth/users", &none), 401);
     let guest = json!({"role": "guest", "revoke": {"kv": {"read": ["/*"], "write": ["/*"]}}});
@@ -101,6 +104,7 @@ async fn a_request_needs_the_password_and_the_permission_of_each_api() -> Result
         ("keys/dir/secret", Value::Null),
         ("auth/users/root", json!({"user": "root", "password": "secret"})),
         ("auth/roles/some", json!({"role": "some", "permissions": {"kv": {"read": keys, "write": keys}}})),
+        ("auth/roles/guest", json!({"role": "guest", "permissions": {"kv": {"read": ["/*"], "write": []}}})),
         ("auth/users/ann", json!({"user": "ann", "password": "pw", "roles": ["some"]})),
         ("auth/enable", Value::Null),
     ] {

@@ -76,7 +76,15 @@ fn snapshot_restore() {
         let (source, state) = stopped_member("bolt");
         let backup = source.path().join("backup");
         run(save(&Server::launch(member(source.path(), &[])).unwrap(), &backup)).unwrap();
-        let args = ["snapshot", "restore", backup.to_str().unwrap(), "--backend", engine, "--data-dir"];
+        let args = [
+            "snapshot",
+            "restore",
+            backup.to_str().unwrap(),
+            "--bump-revision=0",
+            "--backend",
+            engine,
+            "--data-dir",
+        ];
         let restore = |root: &Path| tool("etcdutl", &args, &root.join(DATA));
         let root = new_root();
         Cuts::check(engine, record(root.path(), &restore(root.path())), |image| {

@@ -98,7 +98,7 @@ impl Caller {
             }
             None => {
                 let context = Context::new(self.v3.clone());
-                let user = users.identify(&context).await.ok().flatten();
+                let user = users.require_user(&context).await.ok().flatten();
                 // Unlike `is_admin`, this rejects a revoked JWT.
                 let is_admin = user.is_some() && users.require_admin(&context).await.is_ok();
                 (user, is_admin)

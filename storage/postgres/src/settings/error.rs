@@ -24,7 +24,9 @@ pub enum SettingsError {
     UnknownParameter(String),
     #[error("invalid {name} in the database URL or the PG* variables: expected {expected}")]
     Invalid { name: &'static str, expected: &'static str },
-    #[error("the environment variable {0} is not supported, and ignoring it would be unsafe; unset it")]
+    #[error(
+        "the environment variable {0} is not supported, and ignoring it would be unsafe; replace it by parameters of the URL, such as sslmode or sslcrl"
+    )]
     UnsupportedVariable(&'static str),
     #[error("the database URL has a password, and a password file is set too; remove one of them")]
     TwoPasswords,

@@ -142,15 +142,18 @@ async fn pgbouncer_and_a_serializable_default_change_nothing() {
 #[tokio::test]
 async fn a_head_that_a_long_transaction_has_bloated_is_not_scanned() {
     let Some(postgres) = Postgres::start() else { return };
-    let database = open(&postgres.url()).await;
-    let log = database.log();
+    let url = postgres.url();
+    let schema = Postgres::schema_of(&url);
+    let log = open(&url).await.log();
     lead(&*log).await;
     for index in 1..=10 {
         log.append(batch(index, 1)).await.unwrap();
     }
     // The live row ends up on the last of many pages.
-    postgres.sql("DO $$ BEGIN FOR i IN 1..5000 LOOP UPDATE oxetcd.head SET beat = beat; END LOOP; END $$");
-    postgres.sql("VACUUM oxetcd.head");
+    postgres.sql(&format!(
+        "DO $$ BEGIN FOR i IN 1..5000 LOOP UPDATE {schema}.head SET beat = beat; END LOOP; END $$"
+    ));
+    postgres.sql(&format!("VACUUM {schema}.head"));
     let index_scans = || postgres.sql("SELECT idx_scan FROM pg_stat_user_tables WHERE relname = 'head'");
     let is_indexed = async || {
         log.append(batch(10, 1)).await.unwrap().unwrap();

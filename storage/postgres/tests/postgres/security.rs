@@ -171,13 +171,16 @@ async fn channel_binding_hashes_the_certificate_as_the_server_does() {
 async fn a_remote_server_is_verified_unless_sslmode_says_otherwise() {
     let Some(postgres) = Postgres::start() else { return };
     // This address leads to the same server, but does not count as loopback.
-    let remote = format!("{}?hostaddr=0.0.0.0", postgres.url());
+    let remote = format!("{}&hostaddr=0.0.0.0", postgres.url());
     let error = check(&remote).await.unwrap_err().to_string();
     assert!(error.contains("sslmode=disable"), "{error}");
     let subject = Subject { hosts: vec!["127.0.0.1".into()], ..Subject::default() };
     serve_tls(&postgres, &Authority::new("private").unwrap(), &subject, "host all all all trust");
     let error = check(&remote).await.unwrap_err().to_string();
     assert!(error.contains("sslrootcert=FILE"), "{error}");
+    let port = postgres.port();
+    let both = format!("{}&hostaddr=127.0.0.1,0.0.0.0", Postgres::url_at(&[port, port]));
+    assert!(check(&both).await.is_err(), "a standby would fail only after a failover");
     check(&format!("{remote}&sslmode=require")).await.unwrap();
     check(&postgres.url()).await.unwrap();
 }

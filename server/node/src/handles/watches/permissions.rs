@@ -46,6 +46,8 @@ struct Watchers {
     ending: HashMap<i64, Ending>,
     /// Whether a watcher was created while auth was disabled, by a client whose certificate names no user.
     has_anonymous: bool,
+    /// Whether a watcher was created while auth was disabled, and has not been checked since.
+    has_unchecked: bool,
     /// The login with which the first authorized watcher was created.
     login: Option<Login>,
 }
@@ -137,6 +139,7 @@ impl Permissions {
             checked.inspect_err(|error| refusal = error.kind()).map_err(CancelReason)
         });
         let id = created.ok_or(refusal)?;
+        watchers.has_unchecked |= !is_auth_enabled(before);
         watchers.login = watchers.login.take().or(login);
         match authorized {
             Some((user, range)) => {
@@ -203,7 +206,7 @@ impl Permissions {
     fn recheck_all(&self, stream: &Stream, watchers: &mut Watchers) {
         let machine = self.authorizer.machine();
         let state = auth_state(&machine);
-        let Watchers { allowed, users, ending, has_anonymous, login } = watchers;
+        let Watchers { allowed, users, ending, has_anonymous, has_unchecked, login } = watchers;
         if is_auth_enabled(state) && *has_anonymous || login.as_ref().is_some_and(|it| it.has_ended(&machine))
         {
             self.has_login_ended.store(true, Ordering::Release);
@@ -216,6 +219,8 @@ impl Permissions {
             }
             allowed.retain(|id, (name, range)| {
                 let denied = name == user && has_lost_permission(&machine, user, range);
+                // The client may have a password too, which it did not need before.
+                self.has_login_ended.fetch_or(denied && *has_unchecked, Ordering::Release);
                 if denied && stream.end(*id, CancelReason(AuthError::PermissionDenied.into()).to_string()) {
                     ending.entry(*id).or_default().add(true);
                 }
@@ -226,6 +231,7 @@ impl Permissions {
                 *checked = None;
             }
         }
+        *has_unchecked &= !is_auth_enabled(state);
         self.checked.store(state, Ordering::Release);
     }
 
