@@ -185,6 +185,7 @@ impl Access {
 fn resembles_browser<B>(request: &Request<B>) -> bool {
     let agent = request.headers().get(header::USER_AGENT);
     request.headers().contains_key(header::ACCEPT_LANGUAGE)
+        || request.headers().contains_key("sec-fetch-site")
         || agent.is_some_and(|agent| agent.as_bytes().starts_with(b"Mozilla/"))
 }
 

@@ -230,6 +230,7 @@ async fn a_migrated_cluster_and_its_new_members_refuse_the_first_v2_write() {
     let reader = oxetcd_storage_bolt::Reader::open_alone(&db).unwrap();
     oxetcd_datadir::Altered::new(&reader).unwrap().write_to(&db, &mut |_| {}).unwrap();
     drop(reader);
+    std::fs::remove_file(cluster.member(0).data_dir().join("member/checksum")).unwrap();
     cluster.restart(0).await;
     cluster.member(0).terminate().await;
     cluster.restart(0).await;

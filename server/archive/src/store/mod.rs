@@ -86,6 +86,8 @@ struct Clients {
     /// For S3: a writer that sends a checksum header if `writer` does not, and the reverse. A bucket with
     /// Object Lock requires the header, and some other stores reject it.
     other_writer: Option<Arc<dyn ObjectStore>>,
+    /// For S3: a reader that deletes objects one by one, because some stores lack `POST ?delete`.
+    other_reader: Option<Arc<dyn ObjectStore>>,
     /// Whether listings are in the order of names.
     is_sorted: bool,
     /// The keys that they were made with, if those come from a file.
@@ -100,6 +102,7 @@ impl Clients {
             reader: client.clone(),
             writer: client,
             other_writer: None,
+            other_reader: None,
             is_sorted,
             #[cfg(feature = "object-stores")]
             shared_keys: None,
@@ -449,13 +452,28 @@ impl Store {
         path.prefix_match(&self.prefix).into_iter().flatten().collect::<Path>().into()
     }
 
-    /// Deletes objects, unless they are gone already.
+    /// Deletes objects, unless they are gone already. If only the other reader can do that, it takes over.
     pub(crate) fn delete_names(&self, names: Vec<String>) -> Result<(), Error> {
-        /// So many are deleted within one timeout.
+        let Clients { reader, other_reader, .. } = self.clients()?;
+        let (first_error, other_reader) = match (self.delete_with(&*reader, &names), other_reader) {
+            (Err(error @ Error::Store { .. }), Some(other_reader)) => (error, other_reader),
+            (deleted, _) => return deleted,
+        };
+        self.delete_with(&*other_reader, &names).map_err(|_| first_error)?;
+        if let Some(clients) =
+            self.clients.lock().as_mut().filter(|clients| Arc::ptr_eq(&clients.reader, &reader))
+        {
+            (clients.reader, clients.other_reader) = (other_reader, None);
+        }
+        Ok(())
+    }
+
+    fn delete_with(&self, client: &dyn ObjectStore, names: &[String]) -> Result<(), Error> {
+        /// S3's limit for one request.
         const BATCH: usize = 1000;
         for batch in names.chunks(BATCH) {
             let paths: Vec<_> = batch.iter().map(|name| Ok(self.path(name))).collect();
-            let deleted = self.clients()?.reader.delete_stream(futures::stream::iter(paths).boxed());
+            let deleted = client.delete_stream(futures::stream::iter(paths).boxed());
             let deleted = deleted.map(|result| match result {
                 Err(object_store::Error::NotFound { .. }) => Ok(()),
                 other => other.map(drop),

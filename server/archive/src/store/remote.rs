@@ -4,7 +4,7 @@ use super::{Clients, STALL_TIMEOUT, connector::Connector, failed, s3, settings};
 use crate::error::Error;
 use object_store::{
     ClientOptions, ObjectStore, ObjectStoreScheme, RetryConfig,
-    aws::{AmazonS3Builder, Checksum},
+    aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum},
     azure::MicrosoftAzureBuilder,
     gcp::GoogleCloudStorageBuilder,
     http::HttpBuilder,
@@ -33,8 +33,11 @@ pub(super) fn clients(url: &Url) -> Result<Clients, Error> {
         |s3, read_timeout| client(url, &scheme, s3, Connector { read_timeout, ca_file: ca_file.clone() });
     let with_checksum = s3.clone().filter(|_| settings::variable("AWS_CHECKSUM_ALGORITHM").is_none());
     let with_checksum = with_checksum.map(|s3| s3.with_checksum_algorithm(Checksum::SHA256));
+    let without_bulk = s3.clone().filter(|_| settings::variable("AWS_DISABLE_BULK_DELETE").is_none());
+    let without_bulk = without_bulk.map(|s3| s3.with_config(AmazonS3ConfigKey::DisableBulkDelete, "true"));
     Ok(Clients {
         reader: client(s3.clone(), Some(STALL_TIMEOUT))?,
+        other_reader: without_bulk.map(|s3| client(Some(s3), Some(STALL_TIMEOUT))).transpose()?,
         writer: client(s3, None)?,
         other_writer: with_checksum.map(|s3| client(Some(s3), None)).transpose()?,
         shared_keys: shared_keys.flatten(),

@@ -84,8 +84,6 @@ fn defaults() -> Vec<(Key, String)> {
     };
     let is_plain = s3_endpoint.is_some_and(|url| url.starts_with("http://"));
     let all = [
-        // Some stores lack `POST ?delete`, and all have `DELETE`.
-        (Key::DisableBulkDelete, Some("true".to_owned())),
         (Key::Client(ClientConfigKey::AllowHttp), Some(is_plain.to_string())),
         (Key::Endpoint, in_china("s3")),
         // A private store's web identity token must not go to Amazon.

@@ -140,6 +140,7 @@ async fn by_default_only_other_sites_and_rebound_names_are_refused() {
         (POST, "origin: https://ops.example; sec-fetch-mode: cors; sec-fetch-site: same-origin", true),
         // Other pages.
         (POST, "origin: null", false),
+        (socket, "origin: https://other.example; sec-fetch-site: cross-site", false),
         (POST, "origin: http://127.0.0.1:9", false),
         (socket, "origin: https://other.example; user-agent: Mozilla/5.0", false),
         (socket, "host: other.example; origin: http://other.example; user-agent: Mozilla/5.0", false),

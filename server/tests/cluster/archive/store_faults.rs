@@ -112,7 +112,7 @@ async fn write_once_store_gets_uploads_after_a_restart_and_a_lost_response() {
     let mut loses_response = true;
     inject(&bucket, move |bucket, method, target, body| {
         let name = target.trim_start_matches("/bucket/");
-        if method == "DELETE" || (method == "PUT" && bucket.objects.contains_key(name)) {
+        if ["POST", "DELETE"].contains(&method) || (method == "PUT" && bucket.objects.contains_key(name)) {
             return Some(refusal(403));
         }
         if method == "PUT" && name.contains("/log/") && std::mem::take(&mut loses_response) {

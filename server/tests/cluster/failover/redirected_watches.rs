@@ -16,8 +16,8 @@ use crate::cluster::harness::{
 use crate::operator::proxies::proxy_at;
 use futures::FutureExt;
 use oxetcd_api::etcdserverpb::{
-    AuthEnableRequest, AuthRoleAddRequest, AuthUserChangePasswordRequest, WatchCreateRequest, WatchRequest,
-    WatchResponse, watch_request::RequestUnion,
+    AuthEnableRequest, AuthRoleAddRequest, WatchCreateRequest, WatchRequest, WatchResponse,
+    watch_request::RequestUnion,
 };
 use oxetcd_api::mvccpb::Event;
 use oxetcd_grpc::etcdserverpb::{auth_client::AuthClient, watch_client::WatchClient};

@@ -63,15 +63,17 @@ pub(super) fn answers(address: SocketAddr) -> bool {
     exchange(address, "GET", "/health", "").is_ok_and(|answer| answer.contains(" 200 "))
 }
 
+/// A path that ends in `?from=ORIGIN` is requested as by a page of that origin. Only such a page reads the
+/// response's CORS header, so it is dropped otherwise.
 fn exchange(address: SocketAddr, method: &str, path: &str, body: &str) -> Result<String> {
-    let origin = [("Origin", "http://elsewhere:80")];
+    let origin = Vec::from_iter(path.split_once("?from=").map(|(_, origin)| ("Origin", origin)));
     let mut stream = http::open(&address.to_string(), (method, path), &origin, body, TIMEOUT)?;
     let mut answer = String::new();
     stream.read_to_string(&mut answer).context("a binary response, or a timeout")?;
     if answer.is_empty() {
         bail!("no answer");
     }
-    Ok(answer)
+    Ok(if origin.is_empty() { answer.replacen("Access-Control-Allow-Origin: *\r\n", "", 1) } else { answer })
 }
 
 /// The parts of a response that can be compared between servers.
