@@ -1,5 +1,5 @@
 # etcd, etcdctl and etcdutl in one image: docker build -f packaging/Dockerfile -t oxetcd .
-FROM rust:1-bookworm AS build
+FROM rust:1.100-bookworm AS build
 WORKDIR /src
 COPY . .
 # The context has no .git: pass --build-arg OXETCD_COMMIT=$(git rev-parse HEAD).

@@ -24,7 +24,7 @@ jobs:
     container:
       # `.ci/run` installs Debian's packages. Its tests make network namespaces and loop devices.
       # The compiler is pinned because warnings are errors, and each release adds lints.
-      image: rust:1.95.0-bookworm
+      image: rust:1.100.1-bookworm
       options: --privileged --init
       # A container does not otherwise see loop devices that are created after its start.
       volumes: ["/dev:/dev"]
@@ -36,11 +36,11 @@ jobs:
       - run: apt-get update && apt-get install -y --no-install-recommends python3-pip zstd
       - uses: actions/setup-go@v5
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           cache: false
       - uses: actions/setup-node@v4
         with:
-          node-version: 20
+          node-version: 26
       - uses: mamba-org/setup-micromamba@v2
         with:
           micromamba-binary-path: /usr/local/bin/micromamba

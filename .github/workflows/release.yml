@@ -23,14 +23,14 @@ jobs:
     timeout-minutes: 150
     container:
       # The packages need a glibc as new as this image's. Their test makes network namespaces.
-      image: rust:1.95.0-bookworm
+      image: rust:1.100.1-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v4
       # Builds the official etcd, from which the test moves a cluster.
       - uses: actions/setup-go@v5
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           cache: false
       - run: apt-get update && apt-get install -y --no-install-recommends curl dpkg-dev iproute2
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
@@ -60,7 +60,7 @@ jobs:
         with:
           path: target/packages
           merge-multiple: true
-      - run: rustup toolchain install 1.95.0 --profile minimal && rustup default 1.95.0
+      - run: rustup toolchain install 1.100.1 --profile minimal && rustup default 1.100.1
       - run: cargo xtask release notes "$GITHUB_REF_NAME" >target/notes.md
       - run: cargo xtask release assemble
       - run: gh release create "$GITHUB_REF_NAME" --verify-tag --notes-file target/notes.md target/packages/*

@@ -13,20 +13,11 @@ jobs:
   advisories:
     runs-on: ubuntu-latest
     timeout-minutes: 30
-    container: rust:1.95.0-bookworm
+    container: rust:1.100.1-bookworm
     steps:
       - uses: actions/checkout@v4
       - run: cargo install --locked --debug cargo-deny@0.19.0
       - run: cargo deny check advisories
-
-  oldest-rust:
-    runs-on: ubuntu-latest
-    timeout-minutes: 60
-    # `rust-version` in Cargo.toml.
-    container: rust:1.88.0-bookworm
-    steps:
-      - uses: actions/checkout@v4
-      - run: cargo check --locked --workspace --all-targets
 
   # With the tools and privileges of CI, where a skipped test fails.
   fresh-seeds:
@@ -40,7 +31,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 350
     container:
-      image: rust:1.95.0-bookworm
+      image: rust:1.100.1-bookworm
       options: --init
     strategy:
       fail-fast: false

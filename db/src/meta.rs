@@ -27,7 +27,8 @@ pub(crate) fn encode(pairs: &[(i64, u64)]) -> Vec<u8> {
 }
 
 pub(crate) fn decode(bytes: &[u8]) -> Vec<(i64, u64)> {
-    bytes.chunks_exact(16).map(|mut pair| (pair.get_i64(), pair.get_u64())).collect()
+    let pairs = bytes.as_chunks::<16>().0.iter().map(|pair| &pair[..]);
+    pairs.map(|mut pair| (pair.get_i64(), pair.get_u64())).collect()
 }
 
 /// Commits directly to the engine, because the write buffer cannot discard a refused change. Returns `false`

@@ -5,7 +5,10 @@ use oxetcd_storage::{
     Batch, Checkpoint, Durability, Engine, EngineFactory, Error, Result, Size, Table, Visit, fs::LockedDir,
 };
 use parking_lot::RwLock;
-use redb::{Database, ReadTransaction, ReadableTableMetadata, TableDefinition, TableError};
+use redb::{
+    Database, ReadTransaction, ReadableDatabase, ReadableTable, ReadableTableMetadata, TableDefinition,
+    TableError, backends::FileBackend,
+};
 use std::{
     fs::File,
     io::ErrorKind,
@@ -66,7 +69,9 @@ impl Redb {
             Some(database) => database,
             // A checkpoint may still hold the failed instance, and with it redb's file lock. A duplicate of
             // the descriptor shares that lock, whereas opening the path again would conflict with it.
-            None => Database::builder().create_file(self.file.try_clone()?).map_err(error)?,
+            None => Database::builder()
+                .create_with_backend(FileBackend::new(self.file.try_clone()?))
+                .map_err(error)?,
         };
         work(closed.insert(database))
     }

@@ -80,9 +80,11 @@ EVENTS = {  # name: fault, whom it strikes, seconds
     "cut-all": ("cut", "all", 6),
     "none": (None, "nobody", 25),
 }
-COLUMNS = """event put_fail_early get_fail_early put_fail_later get_fail_later
-    put_p50 put_p99 get_p50 get_p99 plain_ended rl_ended plain_delay rl_delay missed
-    leases_lost leader_changes puts_twice puts_lost healed_at load""".split()
+COLUMNS = [
+    "event", "put_fail_early", "get_fail_early", "put_fail_later", "get_fail_later",
+    "put_p50", "put_p99", "get_p50", "get_p99", "plain_ended", "rl_ended", "plain_delay", "rl_delay", "missed",
+    "leases_lost", "leader_changes", "puts_twice", "puts_lost", "healed_at", "load",
+]
 
 
 def note(text):
@@ -297,7 +299,7 @@ def measure_all(programs, clients_program, scratch, events):
             return "", process.communicate()[1] + f"not done in {LIMIT_SECONDS} s"
 
     print(*COLUMNS, sep="\t", flush=True)
-    pool = ThreadPoolExecutor(int(os.environ.get("JOBS", 3)))
+    pool = ThreadPoolExecutor(int(os.environ.get("JOBS", "3")))
     try:
         for event, (row, remarks) in zip(events, pool.map(isolated, events)):
             print(row, end="", flush=True)

@@ -52,7 +52,7 @@ pub(crate) fn scripts() -> Result<()> {
     )?;
     ensure!(unformatted.is_empty(), "not formatted with gofmt:\n{unformatted}");
     let linters = paths::cache().join("python-linters");
-    venv::install(&linters, &["ruff==0.14.0"])?;
+    venv::install(&linters, &["ruff==0.17.8"])?;
     let mut ruff = Command::new(linters.join("bin/ruff"));
     command::run(ruff.args(["check", "--no-cache"]).args(tracked("*.py")?.lines()).current_dir(&root))
 }

@@ -65,13 +65,14 @@ pub(crate) fn release(version: &str) -> Result<PathBuf> {
     Ok(dir)
 }
 
-/// The `go.mod` of a module that uses the programs as its tools.
+/// The `go.mod` of a module that uses the programs as its tools. It names the Go of etcd's own release, whose
+/// defaults the programs then keep.
 fn requirements(version: &str) -> String {
     let list = |suffix: &str| -> String {
         PROGRAMS.iter().map(|(_, module)| format!("\t{module}{suffix}\n")).collect()
     };
     format!(
-        "module official\n\ngo 1.24\n\ntool (\n{})\n\nrequire (\n{})\n",
+        "module official\n\ngo 1.26\n\ntool (\n{})\n\nrequire (\n{})\n",
         list(""),
         list(&format!(" v{version}"))
     )

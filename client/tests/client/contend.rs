@@ -27,7 +27,7 @@ use crate::{
 use board::{Board, Line};
 use contender::Contender;
 use oxetcd_testkit::{FaultyPostgres, Postgres};
-use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
+use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 use std::{
     sync::Arc,
     time::{Duration, Instant},

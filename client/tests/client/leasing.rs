@@ -9,7 +9,7 @@ use oxetcd_api::etcdserverpb::{
     RangeResponse, TxnRequest,
 };
 use oxetcd_client::{Client, Error, ErrorKind, leasing::Leasing};
-use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
+use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 

@@ -1,6 +1,6 @@
 //! SRV service names and targets.
 
-use rand::Rng;
+use rand::{Rng, RngExt};
 
 /// The target of an SRV record.
 #[derive(Clone, Debug, PartialEq, Eq)]

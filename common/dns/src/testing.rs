@@ -105,8 +105,7 @@ fn answer(mut message: Message, known: &[(String, SRV)], recurses: bool) -> Opti
                 _ if text.ends_with(".arpa.") => RData::PTR(PTR(record.target.clone())),
                 0 => {
                     // The limit ends a CNAME loop.
-                    next = Some(record.target.clone())
-                        .filter(|_| recurses && message.answers.len() < known.len());
+                    next = (recurses && message.answers.len() < known.len()).then(|| record.target.clone());
                     RData::CNAME(CNAME(record.target.clone()))
                 }
                 _ => RData::SRV(record.clone()),

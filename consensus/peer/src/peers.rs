@@ -133,7 +133,7 @@ impl Peers {
             return;
         }
         // The stream writers are woken only after all messages are queued, so that they write them together.
-        let mut wakers = SmallVec::<[Waker; 8]>::new();
+        let mut wakers = SmallVec::<Waker, 8>::new();
         let superseded = superseded(&messages);
         let table = self.registry.table.read();
         for (message, superseded) in messages.into_iter().zip(superseded) {
@@ -168,9 +168,9 @@ impl Transport for Peers {
 }
 
 /// Marks the append acknowledgements that a later one in the same batch makes redundant.
-fn superseded(messages: &[Message]) -> SmallVec<[bool; 16]> {
-    let mut confirmed = SmallVec::<[(u64, u64, u64); 8]>::new();
-    let mut superseded = SmallVec::from_elem(false, messages.len());
+fn superseded(messages: &[Message]) -> SmallVec<bool, 16> {
+    let mut confirmed = SmallVec::<(u64, u64, u64), 8>::new();
+    let mut superseded: SmallVec<bool, 16> = std::iter::repeat_n(false, messages.len()).collect();
     for (message, superseded) in messages.iter().zip(superseded.iter_mut()).rev() {
         if message.r#type() == MessageType::MsgAppResp && !message.reject() {
             let to = message.to();

@@ -1,7 +1,7 @@
 //! Seeded random numbers, and digests.
 
 use rand_xoshiro::SplitMix64;
-use rand_xoshiro::rand_core::{RngCore, SeedableRng};
+use rand_xoshiro::rand_core::{Rng, SeedableRng};
 
 /// A seeded generator (SplitMix64). Its sequences are stable across releases.
 pub struct Random(SplitMix64);

@@ -5,7 +5,7 @@
 
 use raft::{Raft, StateRole, Storage};
 use rand_xoshiro::SplitMix64;
-use rand_xoshiro::rand_core::{RngCore, SeedableRng};
+use rand_xoshiro::rand_core::{Rng, SeedableRng};
 
 /// Draws timeouts from a seed.
 pub(super) struct Timeouts {

@@ -20,8 +20,7 @@ impl Failing {
     }
 
     fn check(&self) -> io::Result<()> {
-        let left =
-            self.passing.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1));
+        let left = self.passing.try_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1));
         left.map(drop).map_err(|_| io::Error::other("too many open files"))
     }
 }

@@ -177,7 +177,13 @@ impl Leaf {
         // Searches linearly, first for the block and then within it. Unlike in a binary search, the loads do
         // not depend on each other, so their cache misses overlap.
         let start = BLOCK_KEYS
-            * self.heads.chunks_exact(BLOCK_KEYS).filter(|block| block[BLOCK_KEYS - 1] < head).count();
+            * self
+                .heads
+                .as_chunks::<BLOCK_KEYS>()
+                .0
+                .iter()
+                .filter(|block| block[BLOCK_KEYS - 1] < head)
+                .count();
         let first =
             start + self.heads[start..].iter().take(BLOCK_KEYS).filter(|other| **other < head).count();
         let same = self.heads[first..].iter().take_while(|other| **other == head).count();

@@ -39,7 +39,7 @@ impl Sampler {
                 if seen >> 32 == second & COUNT { (seen & COUNT).saturating_add(1).min(COUNT) } else { 1 };
             (second & COUNT) << 32 | count
         };
-        let seen = counter.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |seen| Some(next(seen)));
+        let seen = counter.try_update(Ordering::Relaxed, Ordering::Relaxed, |seen| Some(next(seen)));
         let count = next(seen.unwrap_or_else(|seen| seen)) & COUNT;
         count <= FIRST || (count - FIRST).is_multiple_of(THEREAFTER)
     }

@@ -144,7 +144,7 @@ impl<S: ReadAt> Check<'_, S> {
             let now = left.min(IDS_PER_READ);
             ids.resize(now as usize * 8, 0);
             source.read_exact_at(&mut ids, offset)?;
-            for id in ids.chunks_exact(8).map(|id| u64_at(id, 0)) {
+            for id in ids.as_chunks::<8>().0.iter().map(|id| u64_at(id, 0)) {
                 self.free_page(bounds, id)?;
             }
             offset += now * 8;

@@ -24,7 +24,7 @@ use crate::{
 };
 use lmdb::{Environment, Error as Code};
 use oxetcd_storage::{Error, Result, Table, UnlinkedFile, Visit};
-use parking_lot::{Mutex, RwLock};
+use parking_lot::{Mutex, RecursiveRwLock, RwLock};
 use std::{
     fs::File,
     ops::ControlFlow,
@@ -42,7 +42,7 @@ pub(crate) struct Env {
     env: Environment,
     dbis: Dbis,
     /// Read-locked while the map is accessed, write-locked while it is remapped.
-    map: RwLock<()>,
+    map: RecursiveRwLock<()>,
     resident: Resident,
     pages: Pages,
     /// Cached tree roots of the newest commit that was read.
@@ -100,7 +100,7 @@ impl Env {
             idle: Mutex::default(),
             env,
             dbis,
-            map: RwLock::new(()),
+            map: RecursiveRwLock::new(()),
             resident,
             pages,
             trees: RwLock::default(),
@@ -154,7 +154,7 @@ impl Env {
     pub(crate) fn begin(&self) -> Result<Idle> {
         let idle = self.idle.lock().pop();
         // LMDB reads the meta page through the map.
-        let _map = self.map.read_recursive();
+        let _map = self.map.read();
         let begun = match idle {
             Some(mut idle) => idle.txn.renew().map(|()| idle),
             None => ReadTxn::begin(&self.env).map(|txn| Idle {
@@ -276,7 +276,7 @@ impl Env {
 
     /// How much of the file is used.
     pub(crate) fn usage(&self) -> Result<Usage> {
-        let _map = self.map.read_recursive();
+        let _map = self.map.read();
         let info = self.env.info().map_err(|code| self.error(code))?;
         let total_bytes = (info.last_pgno() as u64 + 1) * self.page_bytes;
         Ok(Usage { commit: info.last_txnid(), total_bytes })

@@ -12,7 +12,7 @@
 use crate::{format, part::Part};
 use lmdb::{Environment, Error as Code};
 use lmdb_sys as ffi;
-use parking_lot::{RwLock, RwLockReadGuard};
+use parking_lot::{RecursiveRwLock, RecursiveRwLockReadGuard};
 use std::{ffi::CString, marker::PhantomData, os::raw::c_uint, ptr};
 
 /// Result of a C call.
@@ -154,14 +154,14 @@ impl Drop for ReadTxn {
 /// Access to a read transaction's data, while the map is locked against remapping.
 pub(crate) struct View<'v> {
     txn: &'v ReadTxn,
-    _map: RwLockReadGuard<'v, ()>,
+    _map: RecursiveRwLockReadGuard<'v, ()>,
 }
 
 impl<'v> View<'v> {
     /// Holds the map for reading. `map` is the lock that a remap takes for writing.
-    pub(crate) fn new(txn: &'v ReadTxn, map: &'v RwLock<()>) -> Self {
+    pub(crate) fn new(txn: &'v ReadTxn, map: &'v RecursiveRwLock<()>) -> Self {
         // Recursive, because a visitor may read too, and would deadlock with a pending remap.
-        View { txn, _map: map.read_recursive() }
+        View { txn, _map: map.read() }
     }
 
     /// The record that describes a named database; `None` for one that does not exist.

@@ -120,7 +120,9 @@ impl ConnectionSets {
         for connections in self.all.lock().iter().filter_map(Weak::upgrade) {
             let mut idle = connections.idle.lock();
             idle.retain(|open| open.generation == current);
-            while connections.slots.count.load(Ordering::SeqCst) > 1 && idle.pop().is_some() {}
+            while connections.slots.count.load(Ordering::SeqCst) > 1 && !idle.is_empty() {
+                idle.pop();
+            }
         }
     }
 }

@@ -63,7 +63,7 @@ fn check(engine: &dyn Engine) -> u64 {
 pub(super) fn commit_for_ever<S: Subject>(subject: &S, dir: &Path) {
     let engine = subject.open(dir).expect("open");
     let first = last(&Model::read(&engine)) + 1;
-    for n in first.. {
+    for n in first..u64::MAX {
         let durability = if n % 3 == 0 { Durability::Buffered } else { Durability::Synced };
         engine.commit(&numbered(n), durability).expect("commit");
         report(n);
@@ -86,7 +86,7 @@ pub(super) fn commit_beside_defragmenting<S: Subject>(subject: &S, dir: &Path) {
                 rounds.fetch_add(1, Ordering::Relaxed);
             }
         });
-        for n in first.. {
+        for n in first..u64::MAX {
             engine.commit(&numbered(n), Durability::Buffered).expect("commit");
             report(format_args!("{n} {}", rounds.load(Ordering::Relaxed)));
         }

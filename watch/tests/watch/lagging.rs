@@ -8,7 +8,7 @@ use std::{
         Arc,
         atomic::{AtomicBool, AtomicUsize, Ordering},
     },
-    task::{Context, Poll, Wake},
+    task::{Context, Poll},
 };
 
 fn put_many(world: &World, key: &str, count: usize) {
@@ -351,15 +351,11 @@ fn duplicate_or_skipped_publish_delivers_each_event_once() {
 
 #[test]
 fn closed_queue_rejects_replies_and_ends_its_reader() {
-    struct Nobody;
-    impl Wake for Nobody {
-        fn wake(self: Arc<Self>) {}
-    }
     let world = World::new();
     let client = world.client();
     client.watch(("a", ""), 0);
     world.put("a", "1");
-    let waker = Arc::new(Nobody).into();
+    let waker = std::task::Waker::noop().clone();
     let mut context = Context::from_waker(&waker);
     client.queue.close();
     world.put("a", "2");

@@ -10,6 +10,7 @@ import threading
 
 import requests
 from etcd3gw import Etcd3Client
+from etcd3gw.exceptions import Etcd3Exception
 from prometheus_client.parser import text_string_to_metric_families
 
 # How long each step may take on a machine that is busy with other things.
@@ -108,7 +109,7 @@ def login(client, args):
     for refused in (lambda: guest.put("py/b", "7"), lambda: client.get("py/b")):
         try:
             refused()
-        except Exception as error:  # the library has a class of its own for each status
+        except Etcd3Exception as error:
             detail = getattr(error, "detail_text", "") or str(error)
             assert "permission denied" in detail or "user name is empty" in detail, detail
         else:

@@ -26,7 +26,7 @@ def refused(kind, call, *args, **options):
         call(*args, **options)
     except kind:
         return
-    raise AssertionError("not refused with %s: %s" % (kind.__name__, args))
+    raise AssertionError(f"not refused with {kind.__name__}: {args}")
 
 
 def until(what, holds):
@@ -67,10 +67,10 @@ def directories(urls):
     assert leaves == ["/dir/a", "/dir/b/c", "/dir/b/d"], leaves
     children = sorted(child.key for child in c.read("/dir").children)
     assert children == ["/dir/a", "/dir/b"], children
-    jobs = [c.write("/dir/queue", "job%d" % n, append=True).key for n in range(5)]
+    jobs = [c.write("/dir/queue", f"job{n}", append=True).key for n in range(5)]
     assert jobs == sorted(jobs) and len(set(jobs)) == 5
     listed = [job.value for job in c.read("/dir/queue", sorted=True).children]
-    assert listed == ["job%d" % n for n in range(5)], listed
+    assert listed == [f"job{n}" for n in range(5)], listed
     refused(etcd.EtcdDirNotEmpty, c.delete, "/dir", dir=True)
     c.delete("/dir", recursive=True)
     refused(etcd.EtcdKeyNotFound, c.read, "/dir")

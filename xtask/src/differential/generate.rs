@@ -8,7 +8,7 @@ use super::{
 use anyhow::{Context, Result};
 use bytes::Bytes;
 use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, Value};
-use rand::{Rng, SeedableRng, rngs::StdRng, seq::IndexedRandom};
+use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 
 /// Methods and how often they are called, relative to each other.
 const METHODS: [(&str, &str, u32); 33] = [

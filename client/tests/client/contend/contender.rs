@@ -11,7 +11,7 @@ use oxetcd_client::{
     Client, Error,
     concurrency::{self, Election, Mutex, Session},
 };
-use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
+use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 use std::{
     sync::Arc,
     time::{Duration, Instant},

@@ -12,7 +12,7 @@ use oxetcd_grpc::{
     etcdserverpb::auth_client::AuthClient, v3electionpb::election_client::ElectionClient,
     v3lockpb::lock_client::LockClient,
 };
-use rand::{Rng as _, rngs::StdRng, seq::IndexedRandom as _};
+use rand::{RngExt as _, rngs::StdRng, seq::IndexedRandom as _};
 use std::{
     sync::Arc,
     time::{Duration, Instant},

@@ -21,7 +21,7 @@ use oxetcd_api::{
     etcdserverpb as pb,
 };
 use oxetcd_client::Client;
-use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
+use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 use std::{
     sync::{
         Arc,

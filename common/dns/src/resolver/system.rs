@@ -79,7 +79,7 @@ fn from_resolv_conf(text: &str) -> Resolver {
     search.extend(settings.get_system_domain().filter(|_| search.is_empty()));
     Resolver {
         servers,
-        search: search.iter().flat_map(|domain| Name::from_str_relaxed(domain)).collect(),
+        search: search.iter().flat_map(Name::from_str_relaxed).collect(),
         ndots: settings.ndots.min(15),
         timeout: Duration::from_secs(settings.timeout.clamp(1, 30).into()),
         attempts: settings.attempts.clamp(1, 5),

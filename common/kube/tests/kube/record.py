@@ -28,7 +28,7 @@ def run(*words, text=None):
 
 def retry(*words, text=None):
     for _ in range(300):
-        if subprocess.run(words, input=text, capture_output=True, text=True).returncode == 0:
+        if subprocess.run(words, input=text, capture_output=True, text=True, check=False).returncode == 0:
             return
         time.sleep(1)
     run(*words, text=text)

@@ -5,8 +5,7 @@ use ml_kem::{Decapsulate, DecapsulationKey, EncapsulationKey, KeyExport, MlKem76
 use rustls::{
     Error, NamedGroup, PeerMisbehaved, ProtocolVersion,
     crypto::{
-        ActiveKeyExchange, CompletedKeyExchange, SharedSecret, SupportedKxGroup,
-        ring::{self, kx_group::X25519},
+        ActiveKeyExchange, CompletedKeyExchange, SharedSecret, SupportedKxGroup, ring::kx_group::X25519,
     },
 };
 
@@ -82,7 +81,7 @@ impl ActiveKeyExchange for Offer {
 
 fn random<const N: usize>() -> Result<[u8; N], Error> {
     let mut bytes = [0; N];
-    ring::default_provider().secure_random.fill(&mut bytes)?;
+    super::ring_provider().secure_random.fill(&mut bytes)?;
     Ok(bytes)
 }
 

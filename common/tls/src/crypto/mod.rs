@@ -28,7 +28,7 @@ type Algorithm = &'static dyn SignatureVerificationAlgorithm;
 /// The algorithms of each signature scheme. TLS 1.3 uses only the first; in TLS 1.2 a scheme does not fix the
 /// curve.
 static SCHEMES: LazyLock<Vec<(SignatureScheme, Vec<Algorithm>)>> = LazyLock::new(|| {
-    let of_ring = ring::default_provider().signature_verification_algorithms.mapping;
+    let of_ring = ring_provider().signature_verification_algorithms.mapping;
     let extended = |scheme, of_ring: &[Algorithm]| match rsa::verifier(scheme) {
         Some(rsa) => (scheme, vec![rsa]),
         None => (scheme, of_ring.iter().copied().chain(ecdsa::verifiers(scheme)).collect()),
@@ -44,8 +44,13 @@ static MAPPING: LazyLock<Vec<(SignatureScheme, &[Algorithm])>> =
 static ALL: LazyLock<Vec<Algorithm>> =
     LazyLock::new(|| SCHEMES.iter().flat_map(|(_, algorithms)| algorithms).copied().collect());
 
+#[expect(deprecated, reason = "it lacks a post-quantum key exchange, which `provider` adds")]
+fn ring_provider() -> CryptoProvider {
+    ring::default_provider()
+}
+
 pub(crate) fn provider() -> CryptoProvider {
-    let mut provider = ring::default_provider();
+    let mut provider = ring_provider();
     provider.signature_verification_algorithms = WebPkiSupportedAlgorithms { all: &ALL, mapping: &MAPPING };
     provider.key_provider = &Keys;
     provider.kx_groups.insert(0, &X25519MlKem768);

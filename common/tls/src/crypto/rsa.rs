@@ -9,7 +9,6 @@ use rsa::{
 };
 use rustls::{
     Error, SignatureAlgorithm, SignatureScheme,
-    crypto::ring,
     pki_types::{
         AlgorithmIdentifier, InvalidSignature, PrivateKeyDer, SignatureVerificationAlgorithm,
         SubjectPublicKeyInfoDer, alg_id,
@@ -62,7 +61,7 @@ impl SignatureVerificationAlgorithm for Scheme {
             let key = PublicKey::from_pkcs1_der(key).map_err(|_| InvalidSignature)?;
             return (self.verify)(&key, message, signature).map_err(|_| InvalidSignature);
         }
-        let of_ring = ring::default_provider().signature_verification_algorithms.all;
+        let of_ring = super::ring_provider().signature_verification_algorithms.all;
         let same = of_ring.iter().find(|algorithm| algorithm.signature_alg_id() == self.id);
         same.ok_or(InvalidSignature)?.verify_signature(key, message, signature)
     }

@@ -115,7 +115,7 @@ async fn accept(listener: Listener, server: Arc<Server>, stop: CancellationToken
     loop {
         let connection = tokio::select! {
             connection = listener.accept() => connection,
-            never = &mut revocations => match never {},
+            () = &mut revocations => continue,
             () = stop.cancelled() => break,
         };
         let remote = connection.remote();
@@ -172,8 +172,8 @@ async fn accept(listener: Listener, server: Arc<Server>, stop: CancellationToken
     let _ = tokio::time::timeout(GRACE, graceful.shutdown()).await;
 }
 
-/// Keeps open connections informed of the revocation list.
-async fn announce_revocations(tls: Option<Arc<ServerTls>>) -> Infallible {
+/// Keeps open connections informed of the revocation list. It never returns.
+async fn announce_revocations(tls: Option<Arc<ServerTls>>) {
     let Some(tls) = tls.filter(|tls| tls.has_revocation_list()) else { return std::future::pending().await };
     loop {
         tokio::time::sleep(REVOCATION_INTERVAL).await;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use rand_xoshiro::SplitMix64;
-use rand_xoshiro::rand_core::RngCore;
+use rand_xoshiro::rand_core::Rng;
 
 /// The unit in which a disk writes.
 pub(super) const SECTOR_BYTES: usize = 512;

@@ -18,7 +18,7 @@ use content::Content;
 use file::MemFile;
 use names::{NameChange, Names, moved};
 use rand_xoshiro::SplitMix64;
-use rand_xoshiro::rand_core::{RngCore, SeedableRng};
+use rand_xoshiro::rand_core::{Rng, SeedableRng};
 
 use super::{Disk, DiskFile, Open};
 

@@ -3,7 +3,7 @@
 
 use oxetcd_consensus::{Member, Reply};
 use rand_xoshiro::SplitMix64;
-use rand_xoshiro::rand_core::{RngCore, SeedableRng};
+use rand_xoshiro::rand_core::{Rng, SeedableRng};
 
 use super::cluster::{Change, Cluster, SECOND};
 

@@ -14,7 +14,7 @@ use oxetcd_consensus::raftpb::{ConfChange, ConfChangeType, Entry, HardState, Mes
 use oxetcd_consensus::{Node, NodeConfig, RestoredLog, walpb};
 use proptest::prelude::*;
 use rand_xoshiro::SplitMix64;
-use rand_xoshiro::rand_core::{RngCore, SeedableRng};
+use rand_xoshiro::rand_core::{Rng, SeedableRng};
 
 use super::machine::Machine;
 use super::support::*;

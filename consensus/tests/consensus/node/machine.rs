@@ -82,7 +82,7 @@ impl StateMachine for Machine {
         self.term = metadata.term();
         self.restored += 1;
         let number = |bytes: &[u8]| u64::from_be_bytes(bytes.try_into().unwrap());
-        let records = snapshot.data().chunks_exact(16);
+        let records = snapshot.data().as_chunks::<16>().0.iter();
         self.payloads =
             records.map(|record| (number(&record[..8]), Bytes::copy_from_slice(&record[8..]))).collect();
         Ok(())

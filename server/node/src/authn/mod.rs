@@ -13,7 +13,7 @@ use oxetcd_machine::AuthChange;
 use oxetcd_metrics::QueueMetrics;
 use parking_lot::Mutex;
 use passwords::Passwords;
-use rand::Rng;
+use rand::RngExt;
 use revocations::Revocations;
 use std::{
     sync::atomic::{AtomicU64, Ordering},

@@ -11,12 +11,12 @@ const CHECKS_PER_WARNING: usize = 12;
 /// Never returns. Once a peer has connected, the transport monitors it.
 pub(crate) async fn watch(cluster: &ClusterView) {
     let mut reached = BTreeSet::from([cluster.member_id()]);
-    for check in 0_usize.. {
+    for check in (0..CHECKS_PER_WARNING).cycle() {
         tokio::time::sleep(INTERVAL).await;
         let members = cluster.members();
         reached.extend(members.iter().map(|m| m.id).filter(|id| cluster.connected_since(*id).is_some()));
         for member in members.iter().filter(|member| !reached.contains(&member.id)) {
-            if check % CHECKS_PER_WARNING == 0 {
+            if check == 0 {
                 tracing::warn!(
                     peer = format!("{:x}", member.id),
                     name = member.name,

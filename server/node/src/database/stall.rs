@@ -19,7 +19,7 @@ impl Stall {
     /// Counts a check, and returns how many earlier ones have seen the same call.
     pub(crate) fn check(&self) -> u32 {
         let count = |seen: u32| (seen > 0).then(|| seen.saturating_add(1));
-        self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, count).map_or(0, |seen| seen - 1)
+        self.0.try_update(Ordering::Relaxed, Ordering::Relaxed, count).map_or(0, |seen| seen - 1)
     }
 }
 

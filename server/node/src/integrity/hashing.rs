@@ -92,10 +92,10 @@ impl Integrity {
 
     /// Decides whether the compaction at `revision`, which begins now, computes its hash.
     pub(crate) fn decide_compaction_hash(&self, revision: i64) -> bool {
-        let counted =
-            self.hashing
-                .wanted_by_peers
-                .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1));
+        let counted = self
+            .hashing
+            .wanted_by_peers
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1));
         counted.is_ok()
             || self.wants_compaction_hashes()
             || revision == self.hashing.client_revision.load(Ordering::Relaxed)

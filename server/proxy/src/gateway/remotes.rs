@@ -6,7 +6,7 @@
 use crate::StartError;
 use oxetcd_gotext::url::Parts;
 use parking_lot::Mutex;
-use rand::Rng;
+use rand::RngExt;
 
 /// The endpoint of a member.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -95,7 +95,7 @@ fn now_s() -> u64 {
 
 fn with_secret(algorithm: Algorithm, claims: &Value, secret: &[u8]) -> String {
     let key = EncodingKey::from_secret(secret);
-    jsonwebtoken::encode(&Header::new(algorithm), claims, &key).expect("signed")
+    jsonwebtoken::encode(&Header::new(algorithm), claims, &key.expect("a key")).expect("signed")
 }
 
 impl Signer {

@@ -155,7 +155,8 @@ impl World {
         world.stale_tokens.push((Caller::JwtOfOldUsers, token));
         let claims = serde_json::json!({"username": "root", "revision": 1000, "exp": 1});
         let key = jsonwebtoken::EncodingKey::from_secret(JWT_SECRET.as_bytes());
-        let expired = jsonwebtoken::encode(&jsonwebtoken::Header::default(), &claims, &key).expect("signed");
+        let expired = jsonwebtoken::encode(&jsonwebtoken::Header::default(), &claims, &key.expect("a key"))
+            .expect("signed");
         world.stale_tokens.push((Caller::ExpiredJwt, expired));
         world
     }

@@ -70,7 +70,7 @@ pub(super) fn read(source: &impl ReadAt, meta: &Meta, stamp: Stamp) -> Option<Fr
     let mut free = FreePages::default();
     // The runs must be in order, after the two meta pages and below the high-water mark.
     let mut previous_end = 2;
-    for run in list[HEADER_BYTES..sum_at].chunks_exact(RUN_BYTES) {
+    for run in list[HEADER_BYTES..sum_at].as_chunks::<RUN_BYTES>().0 {
         let first = Some(u64_at(run, 0)).filter(|first| *first >= previous_end)?;
         let length = u64_at(run, 8);
         previous_end = first.checked_add(length).filter(|end| *end <= meta.high_water)?;

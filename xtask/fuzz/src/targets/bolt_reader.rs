@@ -30,7 +30,7 @@ fn parse(input: &[u8]) -> bool {
 /// Recomputes the FNV-1a checksum wherever a meta page may start.
 pub(super) fn repaired(input: &[u8]) -> Vec<u8> {
     let mut file = input.to_vec();
-    for meta in file.chunks_exact_mut(1024).map(|page| &mut page[16..80]) {
+    for meta in file.as_chunks_mut::<1024>().0.iter_mut().map(|page| &mut page[16..80]) {
         if meta.starts_with(&0xED0C_DAEDu32.to_le_bytes()) {
             let step = |sum: u64, byte: &u8| (sum ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3);
             let sum = meta[..56].iter().fold(0xcbf2_9ce4_8422_2325, step);

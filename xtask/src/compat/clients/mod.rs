@@ -26,7 +26,7 @@ fn fetch_clients() -> Result<()> {
     let mut go = Command::new("go");
     go.args(["build", "-o"]).arg(paths::cache().join(GO_CLIENT)).arg(".").current_dir(sources().join("go"));
     command::run(&mut go).context("the Go client needs Go and access to its module proxy")?;
-    venv::install(&paths::cache().join(GATEWAY_CLIENT), &["etcd3gw==2.7.0", "prometheus_client==0.26.0"])?;
+    venv::install(&paths::cache().join(GATEWAY_CLIENT), &["etcd3gw==2.8.0", "prometheus_client==0.27.0"])?;
     for library in endpoints::LIBRARIES {
         library.fetch().with_context(|| format!("cannot install {}", library.name()))?;
     }

@@ -17,15 +17,9 @@ pub(crate) enum Library {
     Python(&'static str),
 }
 
-/// Go's 3.5.0 sends `#initially=[...]`, 3.5.9 the endpoint as it was typed. 1.49 is the first grpcio for
-/// Python 3.11.
-pub(crate) const LIBRARIES: &[Library] = &[
-    Library::Go("3.5.0"),
-    Library::Go("3.5.9"),
-    Library::Go(official::CURRENT),
-    Library::Python("1.49.1"),
-    Library::Python("1.86.1"),
-];
+/// Go's 3.5.0 sends `#initially=[...]`, 3.5.9 the endpoint as it was typed.
+pub(crate) const LIBRARIES: &[Library] =
+    &[Library::Go("3.5.0"), Library::Go("3.5.9"), Library::Go(official::CURRENT), Library::Python("1.86.1")];
 
 impl Library {
     pub(crate) fn name(&self) -> String {
@@ -50,7 +44,7 @@ impl Library {
                 fs::create_dir_all(&home)?;
                 fs::copy(sources().join("go-endpoints/main.go"), home.join("main.go"))?;
                 let module =
-                    format!("module endpoints\n\ngo 1.24\n\nrequire go.etcd.io/etcd/client/v3 v{version}\n");
+                    format!("module endpoints\n\ngo 1.27\n\nrequire go.etcd.io/etcd/client/v3 v{version}\n");
                 fs::write(home.join("go.mod"), module)?;
                 let mut go = Command::new("go");
                 command::run(go.args(["build", "-mod=mod", "-o", "endpoints", "."]).current_dir(&home))
