@@ -10,10 +10,10 @@ use redb::{
     TableError, backends::FileBackend,
 };
 use std::{
-    fs::File,
+    fs::{self, File},
     io::ErrorKind,
     ops::ControlFlow,
-    path::Path,
+    path::{Path, PathBuf},
     sync::{
         Arc,
         atomic::{AtomicI64, Ordering},
@@ -40,6 +40,8 @@ pub struct Redb {
     database: RwLock<Option<Database>>,
     /// The size of all keys and values. redb would read the whole file to tell it.
     live_bytes: AtomicI64,
+    /// A file that keeps some disk space for deletions, which redb cannot commit on a full disk either.
+    reserve: PathBuf,
     /// Keeps other processes out. redb's own lock ends when any instance on `file` is dropped.
     _lock: LockedDir,
 }
@@ -50,11 +52,16 @@ impl Redb {
         let lock = LockedDir::lock(dir)?;
         let path = dir.join("data.redb");
         let file = File::options().read(true).write(true).create(true).truncate(false).open(path)?;
-        let engine = Redb { file, database: RwLock::new(None), live_bytes: AtomicI64::new(0), _lock: lock };
+        let reserve = dir.join("reserve");
+        let engine =
+            Redb { file, reserve, database: RwLock::new(None), live_bytes: AtomicI64::new(0), _lock: lock };
         let txn = engine.with(|database| database.begin_read().map_err(error))?;
         for table in txn.list_tables().map_err(error)? {
             let stats = txn.open_untyped_table(table).map_err(error)?.stats().map_err(error)?;
             engine.live_bytes.fetch_add(stats.stored_bytes() as i64, Ordering::Relaxed);
+        }
+        if fs::write(&engine.reserve, vec![0; 1 << 20]).is_err() {
+            let _ = fs::remove_file(&engine.reserve);
         }
         Ok(engine)
     }
@@ -102,6 +109,9 @@ impl Engine for Redb {
         if let Err(Error::Full(_)) = written {
             // After an I/O error redb refuses every call until it is opened again.
             *self.database.write() = None;
+            if batch.may_use_reserve() && fs::remove_file(&self.reserve).is_ok() {
+                return self.commit(batch, Durability::Synced);
+            }
         }
         self.live_bytes.fetch_add(written?, Ordering::Relaxed);
         Ok(())

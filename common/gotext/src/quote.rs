@@ -1,6 +1,7 @@
 //! Quoted strings: `"a\tb"`.
 
 use std::fmt::Write as _;
+use unicode_properties::{GeneralCategoryGroup, UnicodeGeneralCategory as _};
 
 /// Puts double quotes around a string and escapes what cannot be printed, as `%q` does.
 pub fn quote(text: impl AsRef<[u8]>) -> String {
@@ -38,9 +39,8 @@ fn escape(out: &mut String, c: char) {
 
 /// Whether a character is a letter, mark, number, punctuation, symbol, or the plain space.
 fn is_print(c: char) -> bool {
-    // The standard library exposes this only through `escape_debug`, which also escapes a leading combining
-    // mark: hence the prefix.
-    c == ' ' || (c.is_ascii_graphic()) || (!c.is_ascii() && format!("a{c}").escape_debug().nth(2).is_none())
+    use GeneralCategoryGroup::{Other, Separator};
+    c == ' ' || c.is_ascii_graphic() || !matches!(c.general_category_group(), Other | Separator)
 }
 
 /// Parses a quoted string, quotes included: `"…"` with escapes, or `` `…` `` without. `None` if it is

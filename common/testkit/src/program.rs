@@ -39,8 +39,8 @@ pub fn is_ours() -> bool {
 pub fn beside(package: &str, name: &str) -> PathBuf {
     let this = env::current_exe().expect("a test is a program");
     let directory = this.parent().expect("a program is in a directory");
-    let directory = if directory.ends_with("deps") {
-        directory.parent().expect("target/PROFILE/deps")
+    let directory = if directory.ends_with("out") {
+        directory.ancestors().nth(4).expect("target/PROFILE/build/PACKAGE/HASH/out")
     } else {
         directory
     };

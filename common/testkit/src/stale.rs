@@ -1,8 +1,8 @@
 //! Finds out whether a program is older than its sources, from the records that Cargo keeps of a build.
 //!
 //! Cargo cannot be asked without building, and `cargo test` does not write the list of sources
-//! `target/debug/NAME.d`. But each compiled crate has a directory `.fingerprint/PACKAGE-HASH`, which names
-//! its dependencies, and a file `deps/CRATE-HASH.d`, which lists its own sources. Following these visits
+//! `target/debug/NAME.d`. But each compiled crate has a directory `build/PACKAGE/HASH`, in which
+//! `fingerprint` names its dependencies, and the `.d` file in `out` lists its own sources. Following these visits
 //! exactly the files that were compiled in, whatever the features.
 //!
 //! A program without such records, such as a copy, counts as current. The test below notices when Cargo
@@ -23,9 +23,14 @@ pub(crate) fn changed_input(root: &Path, program: &Path) -> Option<String> {
     let profile_dir = program.parent()?;
     let name = program.file_name()?.to_str()?;
     let linked = modified(program)?;
-    let entries = fs::read_dir(profile_dir.join(".fingerprint")).ok()?.flatten();
+    let entries = fs::read_dir(profile_dir.join("build")).ok()?.flatten();
     let ours = entries.filter(|entry| entry.file_name().to_string_lossy().starts_with(PREFIX));
-    let dirs: Vec<PathBuf> = ours.map(|entry| entry.path()).collect();
+    let dirs: Vec<PathBuf> = ours
+        .flat_map(|package| package.path().read_dir())
+        .flatten()
+        .flatten()
+        .map(|unit| unit.path())
+        .collect();
 
     let unit = Unit::all(&dirs, "bin", name).find(|unit| modified(&unit.output()) == Some(linked))?;
     let mut changed = unit.changed_source(root, linked);
@@ -49,21 +54,20 @@ pub(crate) fn changed_input(root: &Path, program: &Path) -> Option<String> {
 /// One build of a crate.
 struct Unit<'a> {
     name: &'a str,
-    /// `.fingerprint/PACKAGE-HASH/KIND-NAME`.
+    /// `build/PACKAGE/HASH/fingerprint/KIND-NAME`.
     record: PathBuf,
 }
 
 impl<'a> Unit<'a> {
     fn all(dirs: &[PathBuf], kind: &str, name: &'a str) -> impl Iterator<Item = Unit<'a>> {
-        let units = dirs.iter().map(move |dir| Unit { name, record: dir.join(format!("{kind}-{name}")) });
+        let units =
+            dirs.iter().map(move |dir| Unit { name, record: dir.join(format!("fingerprint/{kind}-{name}")) });
         units.filter(|unit| unit.record.exists())
     }
 
-    /// `deps/NAME-HASH`.
+    /// A program's file. That of a library has a longer name, and is beside it.
     fn output(&self) -> PathBuf {
-        let dir = self.record.parent().expect("the record is in a directory");
-        let hash = dir.to_string_lossy().rsplit('-').next().unwrap_or_default().to_owned();
-        dir.join(format!("../../deps/{}-{hash}", self.name))
+        self.record.with_file_name("../out").join(self.name)
     }
 
     fn started(&self) -> Option<SystemTime> {
@@ -88,7 +92,9 @@ impl<'a> Unit<'a> {
     /// A source that was edited after this build began, or after the program was `linked`.
     fn changed_source(&self, root: &Path, linked: SystemTime) -> Option<String> {
         let built = self.started()?.min(linked);
-        let rules = fs::read_to_string(self.output().with_extension("d")).ok()?;
+        let mut outputs = self.output().parent()?.read_dir().ok()?.flatten().map(|entry| entry.path());
+        let rules =
+            fs::read_to_string(outputs.find(|file| file.extension().is_some_and(|it| it == "d"))?).ok()?;
         // A README is included only as documentation.
         let mut sources = rules
             .lines()

@@ -82,8 +82,9 @@ impl Interpreter {
                 let is_sent = |bytes: &[u8]| sent.windows(bytes.len()).any(|part| part == bytes);
                 // A refused vote may be sent again, and begins with the bytes of a granted one.
                 let is_repetition = |next: &Response| previous.len() > next.bytes.len() && is_sent(&previous);
-                if responses.front().is_some_and(|next| is_sent(&next.bytes) && !is_repetition(next)) {
-                    let response = responses.pop_front().unwrap();
+                if let Some(response) =
+                    responses.pop_front_if(|next| is_sent(&next.bytes) && !is_repetition(next))
+                {
                     self.acknowledge(&response.name);
                     previous = response.bytes;
                 }
