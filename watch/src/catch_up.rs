@@ -227,14 +227,17 @@ impl Hub {
             // The clamp keeps a history that breaks its contract from stalling the pass or overshooting the
             // round.
             from = next.clamp(from + 1, to + 1);
-            for step in matcher.finish(participants, self.budget()).chunks(LOCK_STEP) {
+            let matches = matcher.finish(self.budget());
+            for receivers in matches.receivers.chunks(LOCK_STEP) {
+                let step = matches.select(receivers, participants);
                 self.locked(|state| {
-                    for (at, events) in step {
-                        state.deliver(participants[*at], events, from, to);
+                    for (at, events) in &step {
+                        state.deliver(participants[*at], events, from);
                         present -= usize::from(participants[*at].stage == Stage::Gone);
                     }
                 });
             }
+            drop(matches);
             if self.is_overdrawn() {
                 pause(read_bytes);
             }

@@ -2,13 +2,14 @@
 //!
 //! Thousands of watchers may get the same event. What they share is a [`Chunk`]: the events of one published
 //! transaction, or of one read of the history. A watcher's [`EventSet`] is a reference to the chunk and the
-//! numbers of the events that match it ([`Picks`]), which in turn are shared among the watchers of one range.
+//! positions of the events that match it ([`Picks`]), which in turn are shared among the watchers of one range.
 
 use crate::{History, HistoryError, budget::Budget};
 use bytes::Bytes;
 use oxetcd_api::{Event, EventKind};
 use std::{
     collections::HashSet,
+    ops::Range,
     sync::{
         Arc, OnceLock,
         atomic::{AtomicUsize, Ordering},
@@ -71,28 +72,23 @@ impl Chunk {
 
 /// Which events of a chunk a watcher gets, in order.
 #[derive(Clone, Debug)]
-pub(crate) enum Picks {
-    /// Exactly one: by far the most common, so it costs no allocation.
-    One(u32),
-    /// Several; never empty.
-    Some(Arc<[u32]>),
+enum Picks {
+    /// Consecutive events from this position on. This is by far the most common, so it costs no allocation.
+    From(u32),
+    Scattered(Arc<Spans>),
 }
 
-impl Picks {
-    /// `None` for an empty list.
-    pub(crate) fn new(picks: &[u32]) -> Option<Self> {
-        match picks {
-            [] => None,
-            [one] => Some(Picks::One(*one)),
-            more => Some(Picks::Some(more.into())),
-        }
-    }
+/// Several stretches of consecutive events. Their list counts against the budget.
+#[derive(Debug)]
+struct Spans {
+    /// For each span, the number of picked events before it, and its first position in the chunk.
+    starts: Box<[(u32, u32)]>,
+    budget: Arc<Budget>,
+}
 
-    fn as_slice(&self) -> &[u32] {
-        match self {
-            Picks::One(one) => std::slice::from_ref(one),
-            Picks::Some(picks) => picks,
-        }
+impl Drop for Spans {
+    fn drop(&mut self) {
+        self.budget.release(size_of_val(&*self.starts));
     }
 }
 
@@ -101,6 +97,7 @@ impl Picks {
 pub struct EventSet {
     chunk: Arc<Chunk>,
     picks: Picks,
+    len: u32,
     size_bytes: usize,
     /// Whether the watcher has asked for previous values.
     pub(crate) previous: bool,
@@ -111,29 +108,67 @@ pub struct EventSet {
 }
 
 impl EventSet {
-    pub(crate) fn new(chunk: Arc<Chunk>, picks: Picks) -> Self {
-        let size =
-            |at: &u32| chunk.events.get(*at as usize).map_or(0, |event| event.kv.len() + EVENT_FRAMING_BYTES);
-        let size_bytes = picks.as_slice().iter().map(size).sum();
-        EventSet { chunk, picks, size_bytes, previous: false, fragment: false, is_continued: false }
+    /// The set of those `runs` that pass `filter`; `None` if there are none. A run is the positions of events
+    /// of one kind, with the size of their records. The runs are in order.
+    pub(crate) fn of_runs(
+        chunk: &Arc<Chunk>,
+        runs: impl Iterator<Item = (Range<u32>, usize)>,
+        filter: Filter,
+    ) -> Option<Self> {
+        let mut runs = runs.filter(|(run, _)| filter.passes(&chunk.events[run.start as usize]));
+        let (first, mut size_bytes) = runs.next()?;
+        let mut len = first.end - first.start;
+        let mut end = first.end;
+        let mut later = Vec::new();
+        for (run, bytes) in runs {
+            if run.start != end {
+                later.push((len, run.start));
+            }
+            len += run.end - run.start;
+            size_bytes += bytes;
+            end = run.end;
+        }
+        let picks = if later.is_empty() {
+            Picks::From(first.start)
+        } else {
+            let starts: Box<[_]> = [(0, first.start)].into_iter().chain(later).collect();
+            chunk.budget.charge(size_of_val(&*starts));
+            Picks::Scattered(Arc::new(Spans { starts, budget: chunk.budget.clone() }))
+        };
+        size_bytes += len as usize * EVENT_FRAMING_BYTES;
+        let chunk = chunk.clone();
+        Some(EventSet {
+            chunk,
+            picks,
+            len,
+            size_bytes,
+            previous: false,
+            fragment: false,
+            is_continued: false,
+        })
+    }
+
+    /// The set of all events in `chunk` that pass `filter`; `None` if there are none.
+    pub(crate) fn of_all(chunk: &Arc<Chunk>, filter: Filter) -> Option<Self> {
+        let runs = chunk.events.iter().zip(0..).map(|(event, at)| (at..at + 1, event.kv.len()));
+        EventSet::of_runs(chunk, runs, filter)
     }
 
     /// Creates a set for the same watcher with a chunk of its own, so that the previous values in `part` are
     /// freed with that set.
     pub(crate) fn with_own(&self, part: Vec<(Event, Option<Bytes>)>, is_continued: bool) -> Self {
         let (events, previous): (Vec<_>, Vec<_>) = part.into_iter().unzip();
-        let picks = Picks::Some((0..).take(events.len()).collect());
         let chunk = Chunk::new(events, &self.chunk.budget);
         for (at, record) in previous.into_iter().enumerate() {
             chunk.set_previous(at, record);
         }
-        let own = EventSet::new(Arc::new(chunk), picks);
+        let own = EventSet::of_all(&Arc::new(chunk), Filter::default()).expect("a part has an event");
         EventSet { previous: self.previous, fragment: self.fragment, is_continued, ..own }
     }
 
     /// How many events it holds; never 0.
     pub fn len(&self) -> usize {
-        self.picks.as_slice().len()
+        self.len as usize
     }
 
     /// Always false: no reply is sent without events.
@@ -163,8 +198,39 @@ impl EventSet {
         bytes <= self.chunk.budget.spare_bytes()
     }
 
+    /// The position in the chunk of the set's event number `at`.
+    fn position(&self, at: usize) -> usize {
+        debug_assert!(at < self.len());
+        let (before, first) = match &self.picks {
+            Picks::From(first) => (0, *first),
+            Picks::Scattered(spans) => {
+                spans.starts[spans.starts.partition_point(|(before, _)| *before as usize <= at) - 1]
+            }
+        };
+        first as usize + (at - before as usize)
+    }
+
+    pub(crate) fn revision(&self, at: usize) -> i64 {
+        self.get(at).0.revision.main
+    }
+
+    /// Whether the event at `at` has the same revision as the one before it.
+    pub(crate) fn continues_revision(&self, at: usize) -> bool {
+        at > 0 && self.revision(at) == self.revision(at - 1)
+    }
+
+    /// The revision of the first event above `revision`.
+    pub(crate) fn revision_after(&self, revision: i64) -> Option<i64> {
+        let (mut low, mut high) = (0, self.len());
+        while low < high {
+            let middle = low.midpoint(high);
+            (low, high) = if self.revision(middle) <= revision { (middle + 1, high) } else { (low, middle) };
+        }
+        (low < self.len()).then(|| self.revision(low))
+    }
+
     pub(crate) fn get(&self, at: usize) -> (&Event, Option<&Bytes>) {
-        let at = self.picks.as_slice()[at] as usize;
+        let at = self.position(at);
         (&self.chunk.events[at], if self.previous { self.chunk.previous(at) } else { None })
     }
 
@@ -175,7 +241,7 @@ impl EventSet {
         history: &dyn History,
     ) -> Result<Option<Bytes>, HistoryError> {
         let (event, shared) = self.get(at);
-        if self.chunk.lacks_previous(self.picks.as_slice()[at] as usize) {
+        if self.chunk.lacks_previous(self.position(at)) {
             return history.try_previous(&event.key, event.revision.main);
         }
         Ok(shared.cloned())
@@ -183,8 +249,8 @@ impl EventSet {
 
     /// The numbers in the chunk of the events whose previous values are wanted, and not looked up yet.
     pub(crate) fn lacking_previous(&self) -> impl Iterator<Item = usize> {
-        let picks = if self.previous { self.picks.as_slice() } else { &[] };
-        picks.iter().map(|at| *at as usize).filter(|at| self.chunk.lacks_previous(*at))
+        let wanted = if self.previous { self.len() } else { 0 };
+        (0..wanted).map(|at| self.position(at)).filter(|at| self.chunk.lacks_previous(*at))
     }
 }
 
@@ -227,6 +293,9 @@ pub(crate) struct Filter {
 }
 
 impl Filter {
+    /// The number of different filters.
+    pub(crate) const VARIANTS: usize = 4;
+
     pub(crate) fn passes(self, event: &Event) -> bool {
         match event.kind {
             EventKind::Put => !self.no_put,
@@ -237,37 +306,5 @@ impl Filter {
     /// A small index for each filter, to cache one event set per filter.
     pub(crate) fn variant(self) -> usize {
         usize::from(self.no_put) + 2 * usize::from(self.no_delete)
-    }
-}
-
-/// Number of different filters; see [`Filter::variant`].
-const FILTER_VARIANTS: usize = 4;
-
-/// The events that match one range, with one lazily built set per filter.
-pub(crate) struct Variants<'a> {
-    chunk: &'a Arc<Chunk>,
-    matching: &'a [u32],
-    made: [Option<Option<EventSet>>; FILTER_VARIANTS],
-}
-
-impl<'a> Variants<'a> {
-    pub(crate) fn new(chunk: &'a Arc<Chunk>, matching: &'a [u32]) -> Self {
-        Variants { chunk, matching, made: [const { None }; FILTER_VARIANTS] }
-    }
-
-    /// The events that `filter` lets through; `None` when there are none.
-    pub(crate) fn get(&mut self, filter: Filter) -> Option<&EventSet> {
-        let made = &mut self.made[filter.variant()];
-        made.get_or_insert_with(|| {
-            let picks = if filter == Filter::default() {
-                Picks::new(self.matching)
-            } else {
-                let events = self.chunk.events();
-                let passes = |at: &u32| filter.passes(&events[*at as usize]);
-                Picks::new(&self.matching.iter().copied().filter(passes).collect::<Vec<u32>>())
-            };
-            picks.map(|picks| EventSet::new(self.chunk.clone(), picks))
-        })
-        .as_ref()
     }
 }

@@ -5,7 +5,9 @@
 //! is known before it is written, as a gRPC codec requires.
 //!
 //! The hub bounds a reply by its events alone, and their previous values may be far larger. A reply with
-//! previous values is therefore also split between revisions, into complete responses.
+//! previous values is therefore also split between revisions, into complete responses. The header of each
+//! names only the revisions that it completes. Go's client keeps the header of a response's first fragment, so
+//! that fragment must know where the response ends: with previous values, it ends with the split revision.
 
 use crate::{EventSet, ReplyBody, WatchReply};
 use bytes::{BufMut, Bytes};
@@ -109,19 +111,24 @@ impl Frames {
         let [whole_bytes, fragment_bytes] =
             [false, true].map(|more| fixed_len(&frame.header, &frame.reply, more));
         let from = frame.part.start;
+        let is_last_revision = events.continues_revision(from);
         let mut size_bytes = field_len(events, from);
         for at in from + 1..events.len() {
             let grown_bytes = size_bytes + field_len(events, at);
-            let ends_response = events.previous
-                && grown_bytes > RESPONSE_BYTES
-                && events.get(at).0.revision.main != events.get(at - 1).0.revision.main;
             let is_whole = from == 0 && at + 1 == events.len() && !events.is_continued;
             let fixed_bytes = if is_whole { whole_bytes } else { fragment_bytes };
-            if ends_response || (events.fragment && fixed_bytes + grown_bytes >= self.limit_bytes) {
+            let is_full = events.fragment && fixed_bytes + grown_bytes >= self.limit_bytes;
+            let ends_response = events.previous
+                && (is_full || is_last_revision || grown_bytes > RESPONSE_BYTES)
+                && !events.continues_revision(at);
+            if ends_response || is_full {
                 frame.part.end = at;
                 frame.more = !ends_response;
                 self.next_event = at;
                 self.reply = Some(frame.reply.clone());
+                if events.previous {
+                    frame.reply.revision = frame.reply.revision_through(at - 1);
+                }
                 break;
             }
             size_bytes = grown_bytes;

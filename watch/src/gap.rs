@@ -11,8 +11,9 @@
 use crate::{
     ReadLimit,
     budget::Budget,
-    chunk::{Chunk, EventSet, Filter, Variants},
+    chunk::{Chunk, EventSet, Filter},
     index::Index,
+    selection::KeyOrder,
 };
 use oxetcd_api::{Event, KeyRange};
 use std::{collections::HashMap, sync::Arc};
@@ -66,22 +67,25 @@ impl Gap {
         }
     }
 
-    /// Records the next published event for each range that contains its key.
-    pub(crate) fn record(&mut self, event: &Event) {
-        self.ranges.matching(&event.key, &mut |group| {
+    /// Records the events of the next published revision for each range that contains their keys.
+    pub(crate) fn record(&mut self, published: &[Event], order: &KeyOrder) {
+        for group in order.groups(published, &self.ranges) {
             let empty = || Recorded::All { events: Vec::new(), shared: None };
             let recorded = self.recorded.entry(group).or_insert_with(empty);
-            let Recorded::All { events, shared } = recorded else { return };
-            if events.len() < self.max_events && size_bytes(event) <= self.free_bytes {
-                self.free_bytes -= size_bytes(event);
-                events.push(event.clone());
+            let Recorded::All { events, shared } = recorded else { continue };
+            let slice = order.slice(published, self.ranges.range(group));
+            let bytes = slice.len() * size_of::<Event>() + order.records_bytes(slice.clone());
+            if events.len() + slice.len() <= self.max_events && bytes <= self.free_bytes {
+                self.free_bytes -= bytes;
+                let positions = order.runs(slice, 0).into_iter().flat_map(|(positions, _)| positions);
+                events.extend(positions.map(|at| published[at as usize].clone()));
                 *shared = None;
             } else {
                 self.free_bytes += events.iter().map(size_bytes).sum::<usize>();
-                let first_revision = events.first().unwrap_or(event).revision.main;
+                let first_revision = events.first().unwrap_or(&published[0]).revision.main;
                 *recorded = Recorded::Overflowed { first_revision };
             }
-        });
+        }
     }
 
     /// What a watcher of `range` lacks if it has all events before `start`. `None` if the range is not
@@ -98,8 +102,7 @@ impl Gap {
             Some(Recorded::Overflowed { first_revision }) => Missed::From(*first_revision),
             Some(Recorded::All { events, shared }) => {
                 let chunk = shared.get_or_insert_with(|| Arc::new(Chunk::new(events.clone(), budget)));
-                let all: Vec<u32> = (0..events.len() as u32).collect();
-                Variants::new(chunk, &all).get(filter).cloned().map_or(Missed::Nothing, Missed::Events)
+                EventSet::of_all(chunk, filter).map_or(Missed::Nothing, Missed::Events)
             }
         })
     }

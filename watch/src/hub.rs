@@ -2,7 +2,7 @@
 
 use crate::{History, budget::Budget, state::State};
 use oxetcd_api::EventBatch;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use std::sync::Arc;
 
 /// The result of [`Hub::catch_up`].
@@ -145,7 +145,10 @@ impl Hub {
         let (result, wake) = {
             let mut state = self.state.lock();
             let result = change(&mut state);
-            (result, state.take_wake())
+            let wake = state.take_wake();
+            // Long jobs take the lock again at once for their next step. The publisher must get its turn.
+            MutexGuard::unlock_fair(state);
+            (result, wake)
         };
         if wake {
             (self.waker)();

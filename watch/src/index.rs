@@ -67,12 +67,22 @@ impl Index {
         group.members.get(position.slot).copied()
     }
 
-    /// Calls `visit` with the group of each range that holds `key`.
-    pub(crate) fn matching(&self, key: &[u8], visit: &mut impl FnMut(usize)) {
+    /// Calls `visit` with the group of each range that holds `key`, but not the smaller key `previous`.
+    pub(crate) fn matching(&self, previous: Option<&[u8]>, key: &[u8], visit: &mut impl FnMut(usize)) {
         if let Some(group) = self.singles.get(key) {
             visit(*group);
         }
-        self.tree.stab(key, visit);
+        self.tree.stab(previous, key, visit);
+    }
+
+    /// Whether some range holds `key`.
+    pub(crate) fn holds(&self, key: &[u8]) -> bool {
+        self.singles.contains_key(key) || self.tree.holds(key)
+    }
+
+    /// The range of a group.
+    pub(crate) fn range(&self, group: usize) -> &KeyRange {
+        &self.groups[group].range
     }
 
     /// The members of a group.

@@ -19,6 +19,7 @@ mod queue;
 mod reply;
 mod resumption;
 mod round;
+mod selection;
 mod sink;
 mod state;
 mod stream;

@@ -2,9 +2,10 @@
 
 use crate::{
     budget::Budget,
-    chunk::{Chunk, EventSet, Variants},
+    chunk::{Chunk, EventSet},
     index::Index,
     round::{Participant, Stage},
+    selection::{KeyOrder, Selection},
 };
 use bytes::Bytes;
 use oxetcd_api::{Event, KeyRange};
@@ -15,8 +16,14 @@ pub(crate) struct Matcher {
     index: Index,
     range: KeyRange,
     events: Vec<Event>,
-    /// Pairs of a group of the index and the number of an event.
-    matches: Vec<(usize, u32)>,
+}
+
+/// The events of one read.
+pub(crate) struct Matches {
+    chunk: Arc<Chunk>,
+    order: KeyOrder,
+    /// The positions of the participants whose ranges have events. Those with the same range are neighbours.
+    pub(crate) receivers: Vec<usize>,
 }
 
 impl Matcher {
@@ -30,7 +37,7 @@ impl Matcher {
                 range = hull(&range, &participant.range);
             }
         }
-        Matcher { index, range, events: Vec::new(), matches: Vec::new() }
+        Matcher { index, range, events: Vec::new() }
     }
 
     /// A range that holds the ranges of all participants.
@@ -40,41 +47,37 @@ impl Matcher {
 
     /// Takes the next event of a read of `revisions`.
     pub(crate) fn take(&mut self, event: Event, revisions: RangeInclusive<i64>) {
-        if !revisions.contains(&event.revision.main) {
-            return;
-        }
-        let at = self.events.len() as u32;
-        let before = self.matches.len();
-        self.index.matching(&event.key, &mut |group| self.matches.push((group, at)));
-        if self.matches.len() > before {
+        if revisions.contains(&event.revision.main) && self.index.holds(&event.key) {
             self.events.push(event);
         }
     }
 
-    /// Ends a read, and returns the events of each participant that has any, by its position in
-    /// `participants`. Members with the same range, start and filter share one set.
-    pub(crate) fn finish(
-        &mut self,
+    /// Ends a read.
+    pub(crate) fn finish(&mut self, budget: &Arc<Budget>) -> Matches {
+        let events = std::mem::take(&mut self.events);
+        let order = KeyOrder::new(&events);
+        let groups = order.groups(&events, &self.index);
+        let receivers = groups.into_iter().flat_map(|group| self.index.members(group)).copied().collect();
+        Matches { chunk: Arc::new(Chunk::new(events, budget)), order, receivers }
+    }
+}
+
+impl Matches {
+    /// The events of each of `receivers` that has any. Those with the same range, start and filter share one
+    /// set. Ask for a few at a time, so that the sets that full sinks refuse never add up.
+    pub(crate) fn select(
+        &self,
+        receivers: &[usize],
         participants: &[&mut Participant],
-        budget: &Arc<Budget>,
     ) -> Vec<(usize, EventSet)> {
-        let chunk = Arc::new(Chunk::new(std::mem::take(&mut self.events), budget));
-        let mut deliveries = Vec::new();
-        self.matches.sort_unstable();
-        for run in self.matches.chunk_by(|a, b| a.0 == b.0) {
-            let picks: Vec<u32> = run.iter().map(|(_, event)| *event).collect();
-            let mut by_skip: HashMap<usize, Variants<'_>> = HashMap::new();
-            for at in self.index.members(run[0].0).iter().filter(|at| participants[**at].stage != Stage::Gone)
-            {
-                let participant = &participants[*at];
-                let seen = |pick: &u32| chunk.events()[*pick as usize].revision.main < participant.next;
-                let skip = picks.partition_point(seen);
-                let variants = by_skip.entry(skip).or_insert_with(|| Variants::new(&chunk, &picks[skip..]));
-                deliveries.extend(variants.get(participant.filter).map(|events| (*at, events.clone())));
-            }
-        }
-        self.matches.clear();
-        deliveries
+        let mut selections = HashMap::new();
+        let select = |&at: &usize| {
+            let Participant { range, next, filter, .. } = &*participants[at];
+            let first = self.chunk.events().partition_point(|event| event.revision.main < *next) as u32;
+            let new = || Selection::new(&self.chunk, &self.order, range, first);
+            Some((at, selections.entry((range, first)).or_insert_with(new).get(*filter)?.clone()))
+        };
+        receivers.iter().filter(|at| participants[**at].stage != Stage::Gone).filter_map(select).collect()
     }
 }
 

@@ -41,12 +41,13 @@ impl Parts {
     /// Those of [`History::try_previous`]. Nothing is lost: the next call reads the same part.
     pub fn read_next(&mut self, history: &dyn History) -> Result<Option<WatchReply>, HistoryError> {
         let reply = self.reply.as_ref().filter(|reply| self.next_event > 0 || reply.lacks_previous());
-        let Some(WatchReply { watch_id, revision, body: ReplyBody::Events(events) }) = reply else {
+        let Some(reply @ WatchReply { watch_id, body: ReplyBody::Events(events), .. }) = reply else {
             return Ok(self.reply.take());
         };
         let own = read_part(events, self.next_event, history)?;
         self.next_event += own.len();
-        let part = WatchReply::new(*watch_id, *revision, ReplyBody::Events(own));
+        let revision = reply.revision_through(self.next_event - 1);
+        let part = WatchReply::new(*watch_id, revision, ReplyBody::Events(own));
         if self.next_event == events.len() {
             self.reply = None;
         }
@@ -62,7 +63,8 @@ fn read_part(events: &EventSet, from: usize, history: &dyn History) -> Result<Ev
     let mut revision = 0;
     for (at, (event, _)) in (from..).zip(events.iter_from(from)) {
         if event.revision.main != revision {
-            if part_bytes >= PART_BYTES {
+            // The earlier fragments have announced that their response ends with this revision.
+            if part_bytes >= PART_BYTES || (at > from && events.continues_revision(from)) {
                 break;
             }
             (revision, revision_bytes) = (event.revision.main, 0);

@@ -1,11 +1,12 @@
 //! Fan-out: from one transaction's events to the watchers that match.
 
 use crate::{
-    chunk::{Chunk, Variants},
+    chunk::Chunk,
+    selection::{KeyOrder, Selection},
     state::State,
     watcher::Status,
 };
-use oxetcd_api::{Event, EventBatch};
+use oxetcd_api::EventBatch;
 use std::sync::Arc;
 
 impl State {
@@ -22,21 +23,23 @@ impl State {
             self.jump(revision);
             return;
         }
-        if let Some(gap) = &mut self.gap {
-            for event in &events {
-                gap.record(event);
-            }
-        }
-        let matches = self.matches(&events);
         self.current = revision;
-        if matches.is_empty() {
+        if self.watchers.is_empty() {
+            return;
+        }
+        let order = KeyOrder::new(&events);
+        if let Some(gap) = &mut self.gap {
+            gap.record(&events, &order);
+        }
+        let groups = order.groups(&events, &self.index);
+        if groups.is_empty() {
             return;
         }
         let chunk = Arc::new(Chunk::new(events, &self.budget));
         let mut lagging = Vec::new();
-        for run in matches.chunk_by(|a, b| a.0 == b.0) {
-            let picks: Vec<u32> = run.iter().map(|(_, event)| *event).collect();
-            self.fan_out(run[0].0, Variants::new(&chunk, &picks), revision, &mut lagging);
+        for group in groups {
+            let selection = Selection::new(&chunk, &order, self.index.range(group), 0);
+            self.fan_out(group, selection, revision, &mut lagging);
         }
         for key in lagging {
             let watcher = &mut self.watchers[key];
@@ -46,23 +49,14 @@ impl State {
         }
     }
 
-    /// Matches `events` to the index. Returns pairs of a group and an event's position, sorted by both.
-    fn matches(&self, events: &[Event]) -> Vec<(usize, u32)> {
-        let mut matches = Vec::new();
-        if self.index.len() == 0 {
-            return matches;
-        }
-        for (at, event) in events.iter().enumerate() {
-            self.index.matching(&event.key, &mut |group| matches.push((group, at as u32)));
-        }
-        if events.len() > 1 {
-            matches.sort_unstable();
-        }
-        matches
-    }
-
     /// Queues the events of a group for its watchers, and adds the watchers with a full sink to `lagging`.
-    fn fan_out(&mut self, group: usize, mut variants: Variants<'_>, revision: i64, lagging: &mut Vec<usize>) {
+    fn fan_out(
+        &mut self,
+        group: usize,
+        mut selection: Selection<'_>,
+        revision: i64,
+        lagging: &mut Vec<usize>,
+    ) {
         for key in self.index.members(group) {
             let watcher = &mut self.watchers[*key];
             debug_assert!(
@@ -73,8 +67,8 @@ impl State {
             if watcher.next > revision {
                 continue;
             }
-            let Some(events) = variants.get(watcher.options.filter) else { continue };
-            match watcher.offer(events, revision, revision + 1, &self.budget) {
+            let Some(events) = selection.get(watcher.options.filter) else { continue };
+            match watcher.offer(events, revision + 1, &self.budget) {
                 Ok(()) => self.events_sent += events.len() as u64,
                 Err(_) => lagging.push(*key),
             }

@@ -13,8 +13,9 @@ pub(crate) const NO_WATCH_ID: i64 = -1;
 pub struct WatchReply {
     /// The watcher it belongs to, or -1.
     pub watch_id: i64,
-    /// The revision in the reply's header: the store's when the reply was made, 0 (absent on the wire) for
-    /// [`ReplyBody::Compacted`].
+    /// The revision in the reply's header. This reply and the earlier ones have all of the watcher's events up
+    /// to it, so a client may resume after it. For a synced watcher it is the store's revision. It is 0, and
+    /// so absent on the wire, for [`ReplyBody::Compacted`] and [`ReplyBody::Ended`].
     pub revision: i64,
     /// Its content.
     pub body: ReplyBody,
@@ -51,6 +52,13 @@ impl WatchReply {
             ReplyBody::Events(events) => Some(events),
             _ => None,
         }
+    }
+
+    /// The revision in the header of a response that ends with the revision of the event at `at`. All
+    /// fragments of that response have it.
+    pub(crate) fn revision_through(&self, at: usize) -> i64 {
+        let unsent = self.events().and_then(|events| events.revision_after(events.revision(at)));
+        unsent.map_or(self.revision, |unsent| unsent - 1)
     }
 
     /// Number of events inside.

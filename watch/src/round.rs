@@ -81,21 +81,14 @@ impl State {
         }
     }
 
-    /// Gives a participant its events of a read that ended before revision `next`. `header_rev` is for the
-    /// reply's header.
-    pub(crate) fn deliver(
-        &mut self,
-        participant: &mut Participant,
-        events: &EventSet,
-        next: i64,
-        header_rev: i64,
-    ) {
+    /// Gives a participant its events of a read that ended before revision `next`.
+    pub(crate) fn deliver(&mut self, participant: &mut Participant, events: &EventSet, next: i64) {
         if !self.is_reading(participant) {
             participant.stage = Stage::Gone;
             return;
         }
         let watcher = &mut self.watchers[participant.key];
-        if watcher.offer(events, header_rev, next, &self.budget).is_ok() {
+        if watcher.offer(events, next, &self.budget).is_ok() {
             self.events_sent += events.len() as u64;
             return participant.advance(next);
         }
@@ -114,7 +107,7 @@ impl State {
         match gap.missed(&participant.range, participant.filter, &self.budget) {
             None => {}
             Some(Missed::Nothing) => participant.advance(next),
-            Some(Missed::Events(events)) => self.deliver(participant, &events, next, self.current),
+            Some(Missed::Events(events)) => self.deliver(participant, &events, next),
             Some(Missed::From(revision)) => participant.advance(revision),
         }
     }
@@ -123,8 +116,7 @@ impl State {
     pub(crate) fn end(&mut self, participant: &mut Participant, reason: String) {
         if self.is_reading(participant) {
             let watcher = &self.watchers[participant.key];
-            let body = ReplyBody::Ended(reason.into());
-            watcher.sink.send_control(WatchReply::new(watcher.id, self.current, body));
+            watcher.sink.send_control(WatchReply::new(watcher.id, 0, ReplyBody::Ended(reason.into())));
             self.remove(participant.key);
         }
         participant.stage = Stage::Gone;

@@ -87,7 +87,10 @@ impl Stream {
                 None => DUPLICATE_ID.into(),
             }
         };
-        self.hub.locked(|state| self.reply(state, NO_WATCH_ID, ReplyBody::Refused(reason)));
+        self.hub.locked(|state| {
+            let revision = self.store_revision(state);
+            self.sink.send_control(WatchReply::new(NO_WATCH_ID, revision, ReplyBody::Refused(reason)));
+        });
         None
     }
 
@@ -97,9 +100,10 @@ impl Stream {
         // Read once: the store advances without this lock, and clients resume after the revision in the
         // reply.
         let revision = self.store_revision(state);
-        self.sink.send_control(WatchReply::new(id, revision, ReplyBody::Created));
         let key = state.add(self.key, id, options, revision);
         let next = state.watchers[key].next;
+        // Revision 1 has no events, and JSON would leave out a revision of 0.
+        self.sink.send_control(WatchReply::new(id, revision.min((next - 1).max(1)), ReplyBody::Created));
         state.compacted = state.compacted.max(self.hub.history().compacted_revision());
         if next <= state.current && next < state.compacted {
             state.cancel_compacted(key, state.compacted);
@@ -139,13 +143,18 @@ impl Stream {
 
     fn remove_watcher(&self, id: i64, why: ReplyBody) -> bool {
         self.hub.locked(|state| {
+            let mut revision = 0;
             let stream = &mut state.streams[self.key];
             if let Some(key) = stream.watchers.get(&id).copied() {
+                if matches!(why, ReplyBody::Canceled) {
+                    revision =
+                        self.store_revision(state).min(state.watchers[key].complete_through(state.current));
+                }
                 state.remove(key);
             } else if !stream.compacted_ids.remove(&id) {
                 return false;
             }
-            self.reply(state, id, why);
+            self.sink.send_control(WatchReply::new(id, revision, why));
             true
         })
     }
@@ -180,10 +189,6 @@ impl Stream {
     /// The history, for [`Parts::read_next`](crate::Parts::read_next).
     pub fn history(&self) -> &dyn History {
         self.hub.history()
-    }
-
-    fn reply(&self, state: &State, id: i64, body: ReplyBody) {
-        self.sink.send_control(WatchReply::new(id, self.store_revision(state), body));
     }
 
     fn store_revision(&self, state: &State) -> i64 {

@@ -53,23 +53,42 @@ impl IntervalTree {
         self.root = self.remove_below(self.root, start, end);
     }
 
-    /// Calls `visit` with the value of each interval that holds `key`, in order of start and end.
-    pub(crate) fn stab(&self, key: &[u8], visit: &mut impl FnMut(usize)) {
-        self.stab_below(self.root, key, visit);
+    /// Calls `visit` with the value of each interval that holds `key` and starts above `after`, in order of
+    /// start and end.
+    pub(crate) fn stab(&self, after: Option<&[u8]>, key: &[u8], visit: &mut impl FnMut(usize)) {
+        self.stab_below(self.root, after, key, visit);
     }
 
-    fn stab_below(&self, at: usize, key: &[u8], visit: &mut impl FnMut(usize)) {
-        let Some(node) = self.nodes.get(at) else { return };
-        if !ends_after(&node.reach, key) {
-            return;
+    fn stab_below(&self, at: usize, after: Option<&[u8]>, key: &[u8], visit: &mut impl FnMut(usize)) {
+        let Some(node) = self.nodes.get(at).filter(|node| ends_after(&node.reach, key)) else { return };
+        let is_new = after.is_none_or(|after| node.start[..] > *after);
+        if is_new {
+            self.stab_below(node.left, after, key, visit);
         }
-        self.stab_below(node.left, key, visit);
         if node.start[..] <= *key {
-            if ends_after(&node.end, key) {
+            if is_new && ends_after(&node.end, key) {
                 visit(node.value);
             }
-            self.stab_below(node.right, key, visit);
+            self.stab_below(node.right, after, key, visit);
         }
+    }
+
+    /// Whether some interval holds `key`.
+    pub(crate) fn holds(&self, key: &[u8]) -> bool {
+        let mut at = self.root;
+        while let Some(node) = self.nodes.get(at) {
+            if node.start[..] > *key {
+                at = node.left;
+                continue;
+            }
+            // This interval and those on its left start early enough.
+            let left = self.nodes.get(node.left);
+            if ends_after(&node.end, key) || left.is_some_and(|left| ends_after(&left.reach, key)) {
+                return true;
+            }
+            at = node.right;
+        }
+        false
     }
 
     /// Splits the subtree at `at` into the nodes before and after `pivot`.
@@ -177,7 +196,7 @@ mod tests {
         #[test]
         fn interval_tree_matches_linear_search(
             ops in prop::collection::vec((any::<bool>(), key(), prop::option::of(key())), 1..80),
-            probes in prop::collection::vec(key(), 1..20),
+            probes in prop::collection::vec((prop::option::of(key()), key()), 1..20),
         ) {
             let mut tree = IntervalTree::new();
             let mut list: Vec<(Vec<u8>, End, usize)> = Vec::new();
@@ -197,12 +216,13 @@ mod tests {
                 }
                 prop_assert_eq!(tree.nodes.len(), list.len());
             }
-            for probe in probes {
+            for (after, probe) in probes {
                 let mut found = Vec::new();
-                tree.stab(&probe, &mut |value| found.push(value));
-                let mut expected: Vec<usize> = list
-                    .iter()
-                    .filter(|(start, end, _)| *start <= probe && ends_after(end, &probe))
+                tree.stab(after.as_deref(), &probe, &mut |value| found.push(value));
+                let holding = list.iter().filter(|(start, end, _)| *start <= probe && ends_after(end, &probe));
+                prop_assert_eq!(tree.holds(&probe), holding.clone().count() > 0);
+                let mut expected: Vec<usize> = holding
+                    .filter(|(start, ..)| Some(start) > after.as_ref())
                     .map(|(_, _, value)| *value)
                     .collect();
                 found.sort_unstable();

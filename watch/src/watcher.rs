@@ -85,13 +85,7 @@ pub(crate) struct Watcher {
 impl Watcher {
     /// Queues `events` in the sink, then advances the watcher to revision `next`. On an error the watcher is
     /// unchanged.
-    pub(crate) fn offer(
-        &mut self,
-        events: &EventSet,
-        header_rev: i64,
-        next: i64,
-        budget: &Budget,
-    ) -> Result<(), SinkError> {
+    pub(crate) fn offer(&mut self, events: &EventSet, next: i64, budget: &Budget) -> Result<(), SinkError> {
         debug_assert!(
             events.iter().all(|(event, _)| (self.next..next).contains(&event.revision.main)),
             "a watcher gets no event twice"
@@ -103,28 +97,31 @@ impl Watcher {
         if self.sink.exceeds(budget) {
             return Err(SinkError::Full);
         }
-        let last_event = events.len().checked_sub(1).map(|at| events.get(at).0.revision.main);
+        let last_event = events.revision(events.len() - 1);
         let mut events = events.clone();
         events.previous = self.options.previous;
         events.fragment = self.options.fragment;
-        self.sink.try_send(WatchReply::new(self.id, header_rev, ReplyBody::Events(events)))?;
+        self.sink.try_send(WatchReply::new(self.id, next - 1, ReplyBody::Events(events)))?;
         self.next = next;
-        if let Some(revision) = last_event {
-            self.resume.advance_past(revision);
-        }
+        self.resume.advance_past(last_event);
         self.progress_due = false;
         Ok(())
     }
 
-    /// Whether the watcher has seen everything up to `current`, and `current` is not before its start
-    /// revision. Only then is a progress reply at `current` correct (etcd issue 20221).
+    /// Whether the watcher has seen everything up to `current`, and waits for no later revision than the next.
+    /// Only then is a progress reply at `current` correct: clients resume after it (etcd issue 20221).
     pub(crate) fn is_current(&self, current: i64) -> bool {
         matches!(self.status, Status::Synced(_)) && self.earliest_progress() <= current
     }
 
-    /// The lowest revision that a progress reply may have: the watcher's start revision, or the last revision
-    /// that it was given or created at.
+    /// The lowest revision that a progress reply may have.
     pub(crate) fn earliest_progress(&self) -> i64 {
-        self.options.start.max(self.next.saturating_sub(1))
+        self.next.saturating_sub(1)
+    }
+
+    /// The revision up to which all of the watcher's events were queued, if the hub is at `current`. It is in
+    /// the future if the watcher starts there.
+    pub(crate) fn complete_through(&self, current: i64) -> i64 {
+        if self.is_current(current) { current } else { self.earliest_progress() }
     }
 }

@@ -24,7 +24,8 @@ pub(crate) enum Command {
     Resume {
         key: u64,
     },
-    Progress,
+    /// Requests progress for the watches with these keys, or else for all.
+    Progress(Option<Vec<u64>>),
 }
 
 /// The member's response to a create request; `None` until it arrives.

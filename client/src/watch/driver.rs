@@ -246,7 +246,7 @@ impl Driver {
                 self.session.cancel(key).into_iter().collect()
             }
             Command::Resume { key } => self.session.resume(key).into_iter().collect(),
-            Command::Progress => self.session.progress().into_iter().collect(),
+            Command::Progress(keys) => self.session.progress(keys).into_iter().collect(),
         }
     }
 

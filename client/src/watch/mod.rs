@@ -94,9 +94,16 @@ impl Client {
     /// Requests a progress notification for the watches on this client's shared stream. The server sends one
     /// to all of them if none is behind, and nothing otherwise; request again in that case.
     pub fn request_progress(&self) {
+        self.request_progress_for(None);
+    }
+
+    /// As [`Client::request_progress`]. With `keys`, only the watches that have [these](Watch::key) get the
+    /// notification.
+    #[doc(hidden)]
+    pub fn request_progress_for(&self, keys: Option<Vec<u64>>) {
         // Without a stream there is no watch to ask about.
         if let Some(commands) = self.stream_kind().and_then(|kind| self.inner.watch_streams.get(&kind)) {
-            let _ = commands.send(Command::Progress);
+            let _ = commands.send(Command::Progress(keys));
         }
     }
 
@@ -136,13 +143,14 @@ impl Watcher {
 
     /// Requests a progress notification. The server sends one to all watches if none is behind.
     pub fn request_progress(&self) {
-        let _ = self.commands.send(Command::Progress);
+        let _ = self.commands.send(Command::Progress(None));
     }
 }
 
 impl Watch {
     /// Waits until a member has confirmed the watch, and returns the response header. A watch without a start
-    /// revision sees every change after that header's revision. Cancel-safe; later calls return immediately.
+    /// revision sees every change after that header's revision. With a start revision, the header need not have
+    /// the current revision. Cancel-safe; later calls return immediately.
     ///
     /// # Errors
     /// When the watch was rejected; [`next`](Watch::next) reports the same error.
@@ -150,6 +158,12 @@ impl Watch {
         let mut confirmation = self.confirmation.clone();
         let confirmed = confirmation.wait_for(Option::is_some).await;
         confirmed.ok().and_then(|confirmation| confirmation.clone()).unwrap_or(Err(Error::Canceled))
+    }
+
+    /// Identifies the watch within this process.
+    #[doc(hidden)]
+    pub fn key(&self) -> u64 {
+        self.key
     }
 
     /// The next update; `None` when the watch has ended. Cancel-safe.

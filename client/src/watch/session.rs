@@ -10,7 +10,7 @@ use oxetcd_api::etcdserverpb::{
     ResponseHeader, WatchCancelRequest, WatchCreateRequest, WatchProgressRequest, WatchRequest,
     WatchResponse, watch_request::RequestUnion,
 };
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 
 /// The watch id of responses that concern no watch, or all.
 const NO_ID: i64 = -1;
@@ -37,8 +37,24 @@ pub(super) struct Session {
     keys: HashMap<i64, u64>,
     /// A progress request is due once no watch is starting.
     progress_wanted: bool,
+    audience: Audience,
+    /// Whether the server confirms every catch-up with the revision before its start, as ours does. That shows
+    /// when a watch is confirmed so although it was rewound. Such a revision is then no reason to rewind.
+    confirms_before_start: bool,
     /// The fragments received so far of a fragmented response.
     partial: Option<WatchResponse>,
+}
+
+/// The watches that get the response to a progress request.
+#[derive(Default)]
+enum Audience {
+    /// Nobody has asked. A proxy may pass on the responses to other clients' requests, which all watches get.
+    #[default]
+    Unknown,
+    /// These have asked since the last response. It costs nothing for the others.
+    Only(BTreeSet<u64>),
+    /// Somebody has asked for the whole stream, and may get any later response.
+    All,
 }
 
 struct Entry {
@@ -103,8 +119,13 @@ impl Session {
         if self.starting.contains(&key) { None } else { self.start(key) }
     }
 
-    /// Requests progress for all watches, once the server has confirmed them.
-    pub(super) fn progress(&mut self) -> Option<Action> {
+    /// Requests progress for the watches with `keys`, or else for all, once the server has confirmed them.
+    pub(super) fn progress(&mut self, keys: Option<Vec<u64>>) -> Option<Action> {
+        match (keys, &mut self.audience) {
+            (None, audience) | (_, audience @ Audience::All) => *audience = Audience::All,
+            (Some(keys), Audience::Only(asking)) => asking.extend(keys),
+            (Some(keys), audience) => *audience = Audience::Only(keys.into_iter().collect()),
+        }
         self.progress_wanted = true;
         if self.starting.is_empty() { self.next_create() } else { None }
     }
@@ -112,6 +133,7 @@ impl Session {
     /// Resets the state for a new stream, and returns the first request.
     pub(super) fn connected(&mut self) -> Option<Action> {
         self.keys.clear();
+        self.confirms_before_start = false;
         self.partial = None;
         for entry in self.watches.values_mut() {
             entry.id = None;
@@ -198,7 +220,12 @@ impl Session {
                     actions.extend(refused(key, Error::from_reason(&response.cancel_reason)));
                 }
                 Some(entry) if !entry.paused => {
-                    if entry.position.rewind(entry.request.start_revision, header.revision) {
+                    let start = entry.request.start_revision;
+                    let is_just_before = header.revision + 1 == start;
+                    self.confirms_before_start |= is_just_before && start < entry.position.next();
+                    if !(is_just_before && self.confirms_before_start)
+                        && entry.position.rewind(start, header.revision)
+                    {
                         self.starting.push_front(key);
                         return vec![cancel_request(id), entry.create_request(header.revision)];
                     }
@@ -230,13 +257,18 @@ impl Session {
         Some(response)
     }
 
-    /// Delivers the response to a progress request to all watches.
+    /// Delivers the response to a progress request.
     fn progressed(&mut self, update: &WatchUpdate) -> Vec<Action> {
         let revision = update.response.header.map_or(0, |header| header.revision);
         let mut actions = Vec::new();
-        for (key, entry) in self.watches.iter_mut().filter(|(_, entry)| entry.id.is_some()) {
-            if entry.position.report(revision) {
-                actions.push(Action::Deliver(*key, update.clone()));
+        let keys: Vec<u64> = match &mut self.audience {
+            Audience::Only(asking) => std::mem::take(asking).into_iter().collect(),
+            Audience::Unknown | Audience::All => self.watches.keys().copied().collect(),
+        };
+        for key in keys {
+            let entry = self.watches.get_mut(&key).filter(|entry| entry.id.is_some());
+            if entry.is_some_and(|entry| entry.position.report(revision)) {
+                actions.push(Action::Deliver(key, update.clone()));
             }
         }
         actions

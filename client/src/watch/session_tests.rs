@@ -191,6 +191,16 @@ fn watch_that_resumes_in_the_future_is_rewound_and_repeats_nothing() {
 }
 
 #[test]
+fn watch_is_rewound_only_once_by_a_server_that_confirms_before_the_start() {
+    let mut session = watching();
+    session.received(events(0, &[10]));
+    session.connected();
+    assert_eq!(asked_from(&session.received(created(1, 10)).pop()), Some(10));
+    assert_eq!(session.received(created(2, 9)), [confirmed(0, 9)]);
+    assert_eq!(delivered(&session.received(events(2, &[10, 11])), 0), [11]);
+}
+
+#[test]
 fn watch_paused_while_it_starts_is_created_once() {
     let mut session = watching();
     session.connected();
@@ -207,7 +217,7 @@ fn watch_paused_while_it_starts_is_created_once() {
 fn progress_request_waits_for_pending_creates() {
     let mut session = Session::default();
     session.create(0, WatchCreateRequest::default());
-    assert_eq!(session.progress(), None);
+    assert_eq!(session.progress(None), None);
     let asked = session.received(created(0, 1)).pop();
     let is_progress = |action: &Option<Action>| {
         matches!(
@@ -216,7 +226,7 @@ fn progress_request_waits_for_pending_creates() {
         )
     };
     assert!(is_progress(&asked), "{asked:?}");
-    assert!(is_progress(&session.progress()), "at once, as no watch is starting");
+    assert!(is_progress(&session.progress(None)), "at once, as no watch is starting");
 }
 
 #[test]

@@ -1,5 +1,5 @@
 //! A slow client that checks every response: the events of its range from its start on, each once and in
-//! order, whole revisions at a time.
+//! order, whole revisions at a time, under a header after whose revision the client could resume.
 
 use super::model::Model;
 use crate::{Header, Hub, QueueLimit, ReplyQueue, Stream};
@@ -27,6 +27,10 @@ struct Expected {
     /// revision.
     next: i64,
     within: usize,
+    /// The revision in the header of its last response with events.
+    header_revision: i64,
+    /// Whether that response was a fragment.
+    is_in_fragments: bool,
 }
 
 impl Expected {
@@ -61,12 +65,24 @@ impl Expected {
             }
             (self.next, self.within) = (last, if last == self.next { self.within + 1 } else { 1 });
         }
-        holds("a header is not older than its events", response.header.unwrap_or_default().revision >= last)?;
+        let revision = response.header.unwrap_or_default().revision;
+        holds("a header is not older than its events", revision >= last)?;
+        let previous = std::mem::replace(&mut self.header_revision, revision);
+        if std::mem::replace(&mut self.is_in_fragments, response.fragment) {
+            same("the header of a later fragment", revision, previous)?;
+        } else {
+            holds("the headers of a watcher's responses rise", revision > previous)?;
+        }
         if response.fragment {
             return holds("fragments come only on request", self.request.fragment);
         }
         (self.next, self.within) = (last + 1, 0);
-        holds("a revision is not split", missing.front().is_none_or(|event| event.revision.main != last))
+        self.check_header(model, revision)
+    }
+
+    /// Some clients resume after the revision in the last header, whatever the kind of its response.
+    fn check_header(&self, model: &Model, revision: i64) -> Check {
+        same("an unsent event that a header covers", self.missing(model, revision).front(), None)
     }
 }
 
@@ -88,7 +104,8 @@ impl Reader {
     pub(super) fn create(&mut self, model: &Model, request: WatchCreateRequest) -> Check {
         let id = self.stream.create_watcher(&request).ok_or(Mismatch::new("a valid watcher was refused"))?;
         let next = if request.start_revision == 0 { model.revision() + 1 } else { request.start_revision };
-        self.asked.push_back((id, Expected { request, next, within: 0 }));
+        let expected = Expected { request, next, within: 0, header_revision: 0, is_in_fragments: false };
+        self.asked.push_back((id, expected));
         Ok(())
     }
 
@@ -124,9 +141,11 @@ impl Reader {
         if response.created {
             let (asked, expected) = self.asked.pop_front().ok_or_else(unknown)?;
             same("a new watcher", (id, response.canceled), (asked, false))?;
+            expected.check_header(model, revision)?;
             holds("ids are unique", self.watchers.insert(id, expected).is_none())
         } else if response.canceled {
             let gone = self.watchers.remove(&id);
+            gone.iter().try_for_each(|watcher| watcher.check_header(model, revision))?;
             let is_due =
                 response.compact_revision == 0 || gone.ok_or_else(unknown)?.next < response.compact_revision;
             holds("a compaction ends only watchers that are behind it", is_due)
@@ -135,11 +154,8 @@ impl Reader {
             self.watchers.get_mut(&id).ok_or_else(unknown)?.receive(model, compacted, response)
         } else {
             for (_, watcher) in self.watchers.iter().filter(|(other, _)| id == -1 || **other == id) {
-                holds(
-                    "progress follows the events that it covers",
-                    watcher.missing(model, revision).is_empty(),
-                )?;
-                holds("no progress precedes the start", watcher.request.start_revision <= revision)?;
+                watcher.check_header(model, revision)?;
+                holds("progress does not move a start back", watcher.request.start_revision <= revision + 1)?;
             }
             holds("progress is for a live watcher", id == -1 || self.watchers.contains_key(&id))
         }
@@ -151,8 +167,9 @@ impl Reader {
         for watcher in self.watchers.values() {
             same("the event that a watcher still lacks", watcher.missing(model, i64::MAX).front(), None)?;
         }
-        // Progress is due at once, unless a watcher waits for the future.
-        let is_due = self.watchers.values().all(|watcher| watcher.request.start_revision <= model.revision());
+        // Progress is due at once, unless a watcher starts beyond the next revision.
+        let is_due =
+            self.watchers.values().all(|watcher| watcher.request.start_revision <= model.revision() + 1);
         self.stream.request_progress();
         same(
             "the number of progress replies",

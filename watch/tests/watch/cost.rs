@@ -1,6 +1,6 @@
 //! The work and the memory that lagging watchers cost: revisions examined and bytes held.
 
-use crate::common::{Client, World, request};
+use crate::common::{Client, Op, World, request};
 use std::sync::atomic::Ordering;
 
 fn key(number: usize) -> String {
@@ -116,4 +116,27 @@ fn a_shared_event_and_its_previous_value_count_once() {
     assert_eq!(world.hub.memory_bytes() / 100_000, 2);
     drop(clients);
     assert_eq!(world.hub.memory_bytes(), 0);
+}
+
+#[test]
+fn overlapping_ranges_share_a_large_revision() {
+    const KEYS: usize = 3000;
+    let world = World::new();
+    let keys: Vec<String> = (0..KEYS).map(key).collect();
+    world.txn(&keys.iter().map(|key| Op::Put(key, "")).collect::<Vec<_>>());
+    let clients: Vec<Client> = (0..300).map(|_| world.client()).collect();
+    for (client, key) in clients.iter().zip(&keys) {
+        client.watch((key, "/k0"), 0);
+    }
+    // Two deletions, of the upper half and then of the lower.
+    let (lower, upper) = keys.split_at(KEYS / 2);
+    let held = allocation_counter::measure(|| {
+        world.txn(&upper.iter().chain(lower).map(|key| Op::Delete(key)).collect::<Vec<_>>());
+    });
+    assert!(held.bytes_max < 1000 * KEYS as u64, "{held:?}");
+    for number in [0, 299] {
+        let events = clients[number].read().into_iter().flat_map(|response| response.events);
+        let received = events.map(|event| event.kv.unwrap().key);
+        assert!(received.eq(upper.iter().chain(&lower[number..]).map(String::as_bytes)));
+    }
 }

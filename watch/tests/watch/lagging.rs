@@ -211,7 +211,7 @@ fn events_read_for_canceled_watcher_are_discarded() {
     };
     *world.store.during_read.lock().unwrap() = Some(Box::new(act));
     world.settle();
-    assert_eq!(client.brief(), ["0@3 canceled", "1@3 created", "1@3 +b=2:3"]);
+    assert_eq!(client.brief(), ["0@0 canceled", "1@1 created", "1@3 +b=2:3"]);
 }
 
 #[test]
@@ -312,7 +312,7 @@ fn watch_at_compacted_revision_is_created_then_canceled() {
     world.store.compact(4);
     let client = world.client();
     client.stream.create_watcher(&request(("a", ""), 3));
-    assert_eq!(client.brief(), ["0@6 created", "0@0 canceled compacted:4"]);
+    assert_eq!(client.brief(), ["0@2 created", "0@0 canceled compacted:4"]);
     assert_eq!(world.hub.stats().watchers, 0);
     // The id stays reserved until the client cancels it. Only the first cancel gets a response.
     let again = WatchCreateRequest { watch_id: 0, ..request(("a", ""), 0) };

@@ -20,6 +20,7 @@ fn first_reply(world: &World, from: i64, fragment: bool) -> (Client, WatchReply)
 fn read_parts(world: &World, reply: WatchReply) -> Vec<(usize, bool)> {
     let mut parts = reply.into_parts();
     let mut found = Vec::new();
+    let mut responses: Vec<WatchResponse> = Vec::new();
     while let Some(part) = parts.read_next(&*world.store).unwrap() {
         let mut count = 0;
         let mut is_fragment = false;
@@ -29,6 +30,15 @@ fn read_parts(world: &World, reply: WatchReply) -> Vec<(usize, bool)> {
             let response = WatchResponse::decode(&bytes[..]).unwrap();
             count += response.events.iter().flat_map(|event| &event.prev_kv).count();
             is_fragment = response.fragment;
+            if let Some(earlier) = responses.last() {
+                let [before, now] = [earlier, &response].map(|it| it.header.unwrap().revision);
+                assert!(if earlier.fragment {
+                    before == now
+                } else {
+                    before < response.events[0].revision()
+                });
+            }
+            responses.push(response);
         }
         found.push((count, is_fragment));
     }

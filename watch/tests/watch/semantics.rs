@@ -112,7 +112,7 @@ fn a_watcher_that_is_behind_can_be_canceled() {
     let id = client.watch(("a", ""), 1);
     client.stream.cancel(id);
     world.settle();
-    assert_eq!(client.brief(), ["0@2 canceled"]);
+    assert_eq!(client.brief(), ["0@0 canceled"]);
     assert_eq!(world.hub.stats().watchers, 0);
 }
 

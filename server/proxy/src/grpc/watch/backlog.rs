@@ -22,6 +22,12 @@ const RESERVE_BYTES: usize = 64 << 10;
 #[derive(Debug)]
 pub(super) struct Cursor(u64);
 
+impl Cursor {
+    pub(super) fn position(&self) -> u64 {
+        self.0
+    }
+}
+
 /// The update at a cursor has been dropped.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Lost;
@@ -52,7 +58,7 @@ impl Backlog {
     /// A cursor for the updates that are pushed from now on. It must be closed.
     pub(super) fn open(&mut self) -> Cursor {
         self.at_end += 1;
-        Cursor(self.first + self.entries.len() as u64)
+        Cursor(self.end())
     }
 
     pub(super) fn close(&mut self, cursor: &Cursor) {
@@ -64,6 +70,11 @@ impl Backlog {
 
     pub(super) fn is_lost(&self, cursor: &Cursor) -> bool {
         cursor.0 < self.first
+    }
+
+    /// The position of the next update that is pushed.
+    pub(super) fn end(&self) -> u64 {
+        self.first + self.entries.len() as u64
     }
 
     pub(super) fn push(&mut self, update: WatchUpdate) {

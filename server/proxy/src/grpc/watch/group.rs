@@ -37,6 +37,8 @@ pub(super) struct Group {
     state: Mutex<State>,
     /// Notified after each update, and when the upstream watch has ended.
     changed: Notify,
+    /// The client's key of the upstream watch.
+    upstream: u64,
     task: Mutex<Option<tokio::task::AbortHandle>>,
     metrics: Arc<Metrics>,
 }
@@ -48,12 +50,36 @@ struct State {
     next: i64,
     /// The upstream watch has ended, so no watcher may join.
     ended: bool,
+    /// The watchers that wait for the response to a progress request, by the address of their inbox.
+    asking: HashMap<usize, Arc<Inbox>>,
+}
+
+/// Where one watcher gets the response to a progress request. The backlog would wake all the others too.
+#[derive(Default)]
+struct Inbox {
+    /// The response, and the position in the backlog of the updates that follow it.
+    report: Mutex<Option<(u64, Arc<WatchUpdate>)>>,
+    filled: Notify,
+}
+
+/// Asks for progress on behalf of one [`Subscription`].
+#[derive(Clone)]
+pub(super) struct Asker(Weak<Group>, Arc<Inbox>);
+
+impl Asker {
+    /// Subscribes to the next response, and returns the upstream watch for which it must be requested.
+    pub(super) fn ask(&self) -> Option<u64> {
+        let group = self.0.upgrade()?;
+        group.state.lock().asking.insert(Arc::as_ptr(&self.1).addr(), self.1.clone());
+        Some(group.upstream)
+    }
 }
 
 /// A watcher's subscription to a group. Dropping it leaves the group.
 pub(super) struct Subscription {
     group: Arc<Group>,
     cursor: Cursor,
+    inbox: Arc<Inbox>,
     /// The cursor has all events from this revision on.
     pub(super) from: i64,
 }
@@ -76,21 +102,28 @@ impl Groups {
             return subscription;
         }
         super::sweep(&mut by_key, |group| group.strong_count() > 0);
-        let backlog = Backlog::new(self.backlog_bytes.clone());
-        let group = Arc::new(Group {
-            state: Mutex::new(State { backlog, watchers: 0, next: now + 1, ended: false }),
-            changed: Notify::new(),
-            task: Mutex::default(),
-            metrics: self.metrics.clone(),
-        });
         let watch = keys.watch(WatchCreateRequest {
             key: key.key.clone(),
             range_end: key.range_end.clone(),
-            // Not `now + 1`: members report no progress for a watch that starts at a future revision.
+            // Not `now + 1`: etcd reports no progress for a watch that starts at a future revision.
             start_revision: now,
             progress_notify: true,
             prev_kv: true,
             ..Default::default()
+        });
+        let backlog = Backlog::new(self.backlog_bytes.clone());
+        let group = Arc::new(Group {
+            state: Mutex::new(State {
+                backlog,
+                watchers: 0,
+                next: now + 1,
+                ended: false,
+                asking: HashMap::new(),
+            }),
+            upstream: watch.key(),
+            changed: Notify::new(),
+            task: Mutex::default(),
+            metrics: self.metrics.clone(),
         });
         // Joins before the broadcast task starts, because the watch may end at once.
         let subscription = group.join();
@@ -112,11 +145,25 @@ impl Group {
         if state.watchers > 1 {
             self.metrics.watchers_coalescing.inc();
         }
-        Some(Subscription { group: self.clone(), cursor: state.backlog.open(), from: state.next })
+        Some(Subscription {
+            group: self.clone(),
+            cursor: state.backlog.open(),
+            inbox: Arc::default(),
+            from: state.next,
+        })
     }
 
     fn broadcast(&self, update: WatchUpdate) {
         let mut state = self.state.lock();
+        if update.response.watch_id == NO_WATCH_ID && update.is_progress() {
+            let report = (state.backlog.end(), Arc::new(update));
+            for inbox in std::mem::take(&mut state.asking).into_values() {
+                // An unread report stays, or a watcher that lags would never reach one.
+                inbox.report.lock().get_or_insert_with(|| report.clone());
+                inbox.filled.notify_one();
+            }
+            return;
+        }
         state.next = state.next.max(last_revision(&update.response) + 1);
         state.ended |= update.error.is_some();
         let shared = state.watchers.saturating_sub(1) * update.response.events.len();
@@ -128,18 +175,29 @@ impl Group {
 }
 
 impl Subscription {
+    pub(super) fn asker(&self) -> Asker {
+        Asker(Arc::downgrade(&self.group), self.inbox.clone())
+    }
+
     /// The next update; `None` if the watcher has fallen too far behind, or the upstream watch has ended.
     pub(super) async fn next(&mut self) -> Option<Arc<WatchUpdate>> {
         loop {
             let changed = self.group.changed.notified();
             {
                 let mut state = self.group.state.lock();
+                let report = self.inbox.report.lock().take_if(|(at, _)| *at <= self.cursor.position());
+                if let Some((_, report)) = report {
+                    return Some(report);
+                }
                 let update = state.backlog.read(&mut self.cursor).ok()?;
                 if update.is_some() || state.ended {
                     return update;
                 }
             }
-            changed.await;
+            tokio::select! {
+                () = changed => {}
+                () = self.inbox.filled.notified() => {}
+            }
         }
     }
 
@@ -156,7 +214,7 @@ impl Subscription {
 
 /// The revision up to which a watcher has all events once it has this response; 0 if unknown.
 pub(super) fn last_revision(response: &WatchResponse) -> i64 {
-    // The header has the member's current revision, which can be ahead of the events.
+    // etcd's header has its current revision, which can be ahead of the events.
     match response.events.last() {
         Some(event) => event.kv.as_ref().map_or(0, |kv| kv.mod_revision),
         // etcd 3.5.1, for one, answers a progress request ahead of queued events. A watch's own notifications
@@ -170,6 +228,7 @@ impl Drop for Subscription {
     fn drop(&mut self) {
         let mut state = self.group.state.lock();
         state.backlog.close(&self.cursor);
+        state.asking.remove(&Arc::as_ptr(&self.inbox).addr());
         state.watchers -= 1;
         if state.watchers > 0 {
             self.group.metrics.watchers_coalescing.dec();

@@ -10,6 +10,7 @@
 //! A member drops a progress request while any watcher of the upstream stream lags, which may be another
 //! client's. So a pending request is repeated on a timer: see [`Repeats`].
 
+use super::group::Asker;
 use parking_lot::Mutex;
 use std::{collections::HashMap, time::Duration};
 use tokio::time::Instant;
@@ -64,6 +65,8 @@ struct Revisions {
     reported: Option<i64>,
     /// The latest revision that the watcher has sent to the client.
     sent: i64,
+    /// Set once the watcher has a group.
+    asker: Option<Asker>,
 }
 
 /// The state of a round of reports.
@@ -91,6 +94,15 @@ impl Progress {
         let mut state = self.0.lock();
         let replaced = state.watchers.insert(watcher, Revisions::default());
         state.missing += usize::from(replaced.is_none_or(|replaced| replaced.reported.is_some()));
+    }
+
+    pub(super) fn set_asker(&self, watcher: i64, asker: Asker) {
+        self.0.lock().watchers.entry(watcher).and_modify(|watcher| watcher.asker = Some(asker));
+    }
+
+    /// Calls [`Asker::ask`] for each watcher.
+    pub(super) fn ask_groups(&self) -> Vec<u64> {
+        self.0.lock().watchers.values().filter_map(|watcher| watcher.asker.as_ref()?.ask()).collect()
     }
 
     pub(super) fn remove(&self, watcher: i64) {

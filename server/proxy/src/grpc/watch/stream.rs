@@ -98,7 +98,7 @@ impl ClientStream {
         let repeats = self.repeats.take().filter(|_| self.progress.is_pending());
         self.repeats = repeats.map(|repeats| repeats.backed_off());
         if self.repeats.is_some() && !self.watchers.is_empty() {
-            self.dedicated.request_all_progress();
+            self.dedicated.request_progress(self.progress.ask_groups());
         }
     }
 
@@ -121,7 +121,7 @@ impl ClientStream {
             RequestUnion::ProgressRequest(_) => {
                 self.progress.request();
                 self.repeats = Some(Repeats::first());
-                self.dedicated.request_all_progress();
+                self.dedicated.request_progress(self.progress.ask_groups());
             }
         }
     }
@@ -153,6 +153,8 @@ impl ClientStream {
         // Slices of the request would keep the whole message alive.
         create.key = Bytes::copy_from_slice(&create.key);
         create.range_end = Bytes::copy_from_slice(&create.range_end);
+        // There are two filters, however often a request repeats them.
+        create.filters = (0..2).filter(|filter| create.filters.contains(filter)).collect();
         let watcher = Watcher {
             keys: self.keys.clone(),
             dedicated: self.dedicated.clone(),

@@ -14,10 +14,12 @@ use oxetcd_api::{
     mvccpb::event::EventType,
 };
 use oxetcd_client::{Code, Error, ErrorKind, Namespace, Watch, WatchUpdate, Watcher as UpstreamStream};
+use prost::Message;
 use std::{
     sync::{Arc, OnceLock},
     time::Duration,
 };
+use tokio::sync::OwnedSemaphorePermit;
 use tonic::Status;
 
 /// How long a new watcher waits for a linearizable read. Without a quorum it then opens anyway, as it would
@@ -62,8 +64,14 @@ impl Sink {
     /// `false` when the client has disconnected.
     async fn send(&self, mut response: WatchResponse) -> bool {
         response.watch_id = self.id;
-        self.progress.sent(self.id, last_revision(&response));
         self.responses.send(response).await
+    }
+
+    /// As [`Sink::send`], for events or a notification.
+    fn send_into(&self, room: OwnedSemaphorePermit, mut response: WatchResponse) -> bool {
+        response.watch_id = self.id;
+        self.progress.sent(self.id, last_revision(&response));
+        self.responses.send_into(room, response)
     }
 }
 
@@ -84,12 +92,12 @@ impl DedicatedStream {
         DedicatedStream { keys: keys.clone(), stream: OnceLock::new() }
     }
 
-    /// Requests progress on this stream, and on the one that has the client's groups.
-    pub(super) fn request_all_progress(&self) {
+    /// Requests progress on this stream, and for the upstream watches of some `groups` on the shared one.
+    pub(super) fn request_progress(&self, groups: Vec<u64>) {
         if let Some(stream) = self.stream.get() {
             stream.request_progress();
         }
-        self.keys.client().request_progress();
+        self.keys.client().request_progress_for(Some(groups));
     }
 
     fn open(&self) -> &UpstreamStream {
@@ -142,8 +150,17 @@ impl Watcher {
         let start = self.create.start_revision;
         if start != 0 {
             let dedicated = self.open_dedicated(start);
-            let header = dedicated.created().await?;
-            let subscription = self.groups.join(key, &self.keys, header.revision);
+            let mut header = dedicated.created().await?;
+            // A new group begins at the current revision, which our members leave out of a catch-up's header.
+            let subscription = match self.groups.join_existing(&key) {
+                Some(subscription) => subscription,
+                None if header.revision >= start.max(2) => self.groups.join(key, &self.keys, header.revision),
+                None => {
+                    let now = self.current_header(true).await.unwrap_or(header).revision;
+                    self.groups.join(key, &self.keys, now.max(1))
+                }
+            };
+            header.revision = header.revision.min((start - 1).max(1));
             return Ok((header, Source { subscription, dedicated: Some(dedicated), next: start }));
         }
         // Joins before the reads, so that a busy group does not pass the watcher's first revision meanwhile.
@@ -176,7 +193,8 @@ impl Watcher {
 
     /// Serves the watcher until its watch ends, or it is aborted.
     pub(super) async fn run(&self, mut source: Source) {
-        self.repeat_progress_request();
+        self.sink.progress.set_asker(self.sink.id, source.subscription.asker());
+        self.repeat_progress_request(&source);
         while let Some(update) = self.next_update(&mut source).await {
             if !self.relay(update, &mut source.next).await {
                 return;
@@ -203,7 +221,7 @@ impl Watcher {
                     source.next = next;
                 }
                 source.dedicated = None;
-                self.repeat_progress_request();
+                self.repeat_progress_request(source);
             }
             // Ignores a compaction that ends the group's watch but keeps the revisions that this watcher
             // needs.
@@ -218,9 +236,9 @@ impl Watcher {
 
     /// Sends a pending progress request upstream again, because the client may have made it before the
     /// watcher began to read from its present source.
-    fn repeat_progress_request(&self) {
+    fn repeat_progress_request(&self, source: &Source) {
         if self.sink.progress.is_pending() {
-            self.dedicated.request_all_progress();
+            self.dedicated.request_progress(source.subscription.asker().ask().into_iter().collect());
         }
     }
 
@@ -262,7 +280,7 @@ impl Watcher {
             let header = update.response.header.unwrap_or_default();
             // The member may be behind the watcher's start revision.
             if header.revision + 1 >= from && self.sink.report_progress(header).await == Round::Repeat {
-                self.dedicated.request_all_progress();
+                self.dedicated.request_progress(self.sink.progress.ask_groups());
             }
             return true;
         }
@@ -271,9 +289,11 @@ impl Watcher {
         if last + 1 < from {
             return true;
         }
-        let Some(response) = self.filter(&update.response, from) else { return true };
-        drop(update);
-        self.sink.send(response).await
+        // Waits for room first, so that the watchers of a slow client do not each hold a copy.
+        let Some(room) = self.sink.responses.reserve(update.response.encoded_len()).await else {
+            return false;
+        };
+        self.filter(&update.response, from).is_none_or(|response| self.sink.send_into(room, response))
     }
 
     /// Filters a response for this watcher; `None` if nothing remains.
@@ -289,6 +309,8 @@ impl Watcher {
             self.create.filters.contains(&(filter as i32))
         };
         let mut filtered = response.clone();
+        // Clients may resume after the header's revision, which etcd sends ahead of a long catch-up.
+        filtered.header.get_or_insert_default().revision = last_revision(response);
         filtered.events.retain(|event| {
             event.kv.as_ref().is_some_and(|kv| kv.mod_revision >= from) && !unwanted(event.r#type())
         });
@@ -316,6 +338,7 @@ impl Watcher {
             return self.sink.responses.fail(Status::unavailable(reason(error)));
         }
         response.canceled = true;
+        response.header.get_or_insert_default().revision = 0;
         if response.cancel_reason.is_empty() && response.compact_revision == 0 {
             response.cancel_reason = reason(error);
         }
