@@ -1,5 +1,6 @@
 #![doc = include_str!("../README.md")]
 
+mod decoded_size;
 mod event;
 mod limits;
 mod pb;
@@ -26,6 +27,11 @@ pub type LeaseId = i64;
 pub mod internal {
     #[cfg(feature = "proptest")]
     pub use crate::testing::panics::check_rule;
+
+    /// The memory that a request takes once it is decoded.
+    pub mod decoded_size {
+        pub use crate::decoded_size::*;
+    }
 
     /// The limits on the size of requests.
     pub mod limits {

@@ -2,13 +2,11 @@
 //!
 //! The format is etcd's: names as in the .proto files, 64-bit numbers as strings, bytes in base64, enums by
 //! name, zero values omitted. Input may also have camel case names, unquoted numbers and unknown fields.
-//! [`validate`] handles input that Go parses differently from the library.
 
-use crate::validate::validate;
+use crate::transcoder::transcode;
 use bytes::Bytes;
 use oxetcd_transport::server::unary;
-use prost::Message;
-use prost_reflect::{DeserializeOptions, DynamicMessage, MessageDescriptor};
+use prost_reflect::MessageDescriptor;
 use tokio::{runtime::Handle, sync::Semaphore};
 use tonic::Status;
 
@@ -23,7 +21,7 @@ static PARSERS: Semaphore = Semaphore::const_new(2);
 /// When the text is not valid JSON for this message type.
 pub(super) async fn to_grpc(descriptor: MessageDescriptor, text: Bytes) -> Result<Bytes, Status> {
     let runtime = (text.len() > INLINE_BYTES).then(Handle::try_current).and_then(Result::ok);
-    let translate = move || decode(descriptor, &text).map(|message| framed(&message));
+    let translate = move || decode(&descriptor, &text).map(|message| framed(&message));
     let Some(runtime) = runtime else { return translate() };
     let permit = PARSERS.acquire().await;
     // The work outlives a cancelled call, and so must its permit.
@@ -35,25 +33,19 @@ pub(super) async fn to_grpc(descriptor: MessageDescriptor, text: Bytes) -> Resul
 ///
 /// # Errors
 /// When the text is not valid JSON for this message type.
-fn decode(descriptor: MessageDescriptor, text: &[u8]) -> Result<DynamicMessage, Status> {
+fn decode(descriptor: &MessageDescriptor, text: &[u8]) -> Result<Vec<u8>, Status> {
     if text.iter().all(u8::is_ascii_whitespace) {
-        return Ok(DynamicMessage::new(descriptor));
+        return Ok(Vec::new());
     }
     let text = std::str::from_utf8(text)
         .map_err(|error| Status::invalid_argument(format!("proto: syntax error: invalid UTF-8: {error}")))?;
-    let normalized =
-        validate(&descriptor, text).map_err(|error| Status::invalid_argument(error.to_string()))?;
-    let mut source = serde_json::Deserializer::from_str(&normalized);
-    let options = DeserializeOptions::new().deny_unknown_fields(false);
-    DynamicMessage::deserialize_with_options(descriptor, &mut source, &options)
-        .map_err(|error| Status::invalid_argument(format!("proto: {error}")))
+    transcode(descriptor, text).map_err(|error| Status::invalid_argument(error.to_string()))
 }
 
-/// Encodes a message with gRPC's length prefix.
-fn framed(message: &DynamicMessage) -> Bytes {
-    let length = message.encoded_len();
-    let mut framed = unary::begin(length, length);
-    message.encode_raw(&mut framed);
+/// Puts gRPC's length prefix before a message.
+fn framed(message: &[u8]) -> Bytes {
+    let mut framed = unary::begin(message.len(), message.len());
+    framed.extend_from_slice(message);
     framed.freeze()
 }
 

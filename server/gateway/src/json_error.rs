@@ -10,6 +10,8 @@ pub(crate) enum JsonError {
     UnexpectedEof,
     #[error("invalid character '{}{character}' {context}", if *character == '\'' { "\\" } else { "" })]
     InvalidCharacter { character: char, context: &'static str },
+    #[error("proto: exceeded max recursion depth")]
+    TooDeep,
     /// A syntax error for which Go has no equivalent message.
     #[error("proto: {0}")]
     Syntax(#[source] serde_json::Error),

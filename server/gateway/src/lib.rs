@@ -16,7 +16,7 @@ mod requests;
 mod responses;
 mod routes;
 mod status_code;
-mod validate;
+mod transcoder;
 mod websocket;
 
 pub use websocket::wanted as wants_websocket;
@@ -95,18 +95,17 @@ async fn respond(gateway: Arc<Gateway>, request: Request<Body>, remote: Remote) 
     };
     let streams = route.method.is_server_streaming();
     // Only HTTP/1.1 has chunked responses.
-    let is_chunked = request.version() == Version::HTTP_11 && !wants_websocket(request.headers());
+    let shows_pieces =
+        wants_websocket(request.headers()) || (streams && request.version() == Version::HTTP_11);
     let account = request.extensions().get::<Account>().cloned().map(Account::detached);
     let deadline = timeout.and_then(|timeout| Instant::now().checked_add(timeout));
     let response = async {
         let mut inner = call(route, &gateway, request, remote, deadline).await?;
         let extensions = std::mem::take(inner.extensions_mut());
         let responses = Responses::new(inner, &route.method);
-        let mut response = match (streams, is_chunked) {
-            (true, true) => stream_response(responses.assembling(account)).await,
-            (true, false) => stream_response(responses).await,
-            (false, _) => unary_response(responses).await?,
-        };
+        let responses = if shows_pieces { responses.assembling(account) } else { responses };
+        let mut response =
+            if streams { stream_response(responses).await } else { unary_response(responses).await? };
         if response.status() == StatusCode::OK {
             response
                 .headers_mut()

@@ -7,9 +7,9 @@ use http_body::Frame;
 use http_body_util::BodyExt;
 use oxetcd_transport::server::{Account, BodyError, Charge, message_too_large, read_body};
 use prost_reflect::MessageDescriptor;
-use tonic::{Status, body::Body};
+use tonic::{Code, Status, body::Body};
 
-/// The copies of a request that exist at once: its JSON, the parsed values, the message and the log entry.
+/// The copies of a request that exist at once: its JSON, the encoded and the decoded message, and the log entry.
 const COPIES: usize = 4;
 
 /// Buffers the whole body, when `account` has the memory for it.
@@ -29,7 +29,7 @@ pub(super) async fn collect(
 }
 
 /// Converts a stream of JSON values to gRPC frames. It ends with the body or at invalid JSON, which
-/// half-closes the call: responses continue. A body that breaks off fails the call.
+/// half-closes the call: responses continue. A body that breaks off, or a value that is too long, fails the call.
 ///
 /// Until an HTTP/1 request has ended, only its reader notices that the client has gone. With `reads_to_end`,
 /// for a call that outlasts its requests, whatever follows invalid JSON is therefore read and discarded.
@@ -65,6 +65,8 @@ impl Values {
     async fn read(&mut self) -> Result<Option<Bytes>, Status> {
         match self.body.frame().await {
             Some(Ok(frame)) => Ok(Some(frame.into_data().unwrap_or_default())),
+            // A WebSocket's message may be too long.
+            Some(Err(error)) if error.code() == Code::ResourceExhausted => Err(error),
             Some(Err(error)) => Err(Status::unavailable(error.message())),
             None => {
                 self.body = Body::empty();
@@ -73,13 +75,16 @@ impl Values {
         }
     }
 
-    /// The next object; `None` at the end of the body, and at input that is invalid or too long.
+    /// The next object; `None` at the end of the body, and at invalid input.
     async fn next(&mut self) -> Result<Option<Bytes>, Status> {
         loop {
             match self.scan.end(&self.pending) {
-                Ok(Some(end)) => return Ok(Some(self.pending.split_to(end).freeze())),
+                Ok(Some(end)) if end <= self.limit_bytes => {
+                    return Ok(Some(self.pending.split_to(end).freeze()));
+                }
                 Ok(None) if self.pending.len() <= self.limit_bytes => {}
-                Ok(None) | Err(NotAnObject) => return Ok(None),
+                Ok(_) => return Err(message_too_large(self.pending.len(), self.limit_bytes)),
+                Err(NotAnObject) => return Ok(None),
             }
             if self.scan.depth == 0 {
                 // Only whitespace is left. An idle stream must not keep the allocation of its largest

@@ -3,8 +3,9 @@
 //! The gRPC response is read only as fast as the client takes the JSON, and the worker is yielded after each
 //! full piece.
 //!
-//! A stream over HTTP/1.1 is the exception. Each piece becomes an HTTP chunk there, and clients such as
-//! etcd3gw parse each chunk by itself. So a line is assembled whole, in memory that is reserved for it.
+//! Where a transport lets clients see the pieces, some parse each by itself: etcd3gw each chunk of a stream
+//! over HTTP/1.1, and Vitastor each frame of a WebSocket. There a message is assembled whole, in memory that is
+//! reserved for it.
 
 use crate::encoder::{Encoder, Stop};
 use bytes::{Buf, Bytes};
@@ -17,6 +18,9 @@ use tonic::{Code, Status, body::Body};
 
 /// The size of a piece.
 const PIECE_BYTES: usize = 32 << 10;
+
+/// The largest unary response that is assembled. Unlike the message of a stream, it may hold the whole store.
+const MAX_ASSEMBLED_UNARY_BYTES: usize = 16 << 20;
 
 /// Translates the messages of a response, and reads its final status.
 pub(super) struct Responses {
@@ -63,7 +67,7 @@ impl Responses {
         }
     }
 
-    /// Makes each message a single piece, whatever its size. A large one waits for memory in `account`.
+    /// Makes each message a single piece. A large one waits for memory in `account`.
     pub(super) fn assembling(self, account: Option<Account>) -> Self {
         Responses { assembles: true, account, ..self }
     }
@@ -95,12 +99,12 @@ impl Responses {
             self.encoder = Some(Encoder::begin(self.kind.clone(), length, &mut text));
         }
         self.translate(&mut text, PIECE_BYTES).await?;
-        match self.encoder.as_ref().filter(|_| self.assembles) {
-            Some(encoder) => {
-                let expected_bytes = encoder.estimate_bytes(text.len());
-                // Boxed to keep the future of every stream small.
-                Box::pin(self.assemble(text, expected_bytes)).await.map(Some)
-            }
+        let expected_bytes = self.encoder.as_ref().map(|encoder| encoder.estimate_bytes(text.len()));
+        self.assembles &=
+            self.as_lines || expected_bytes.is_none_or(|bytes| bytes <= MAX_ASSEMBLED_UNARY_BYTES);
+        match expected_bytes.filter(|_| self.assembles) {
+            // Boxed to keep the future of every stream small.
+            Some(expected_bytes) => Box::pin(self.assemble(text, expected_bytes)).await.map(Some),
             None => Ok(Some(text.into())),
         }
     }

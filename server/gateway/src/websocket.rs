@@ -8,22 +8,25 @@
 
 use crate::{Gateway, MAX_JSON_FACTOR, respond, routes};
 use bytes::Bytes;
-use futures::{Sink, SinkExt, Stream, StreamExt, channel::mpsc};
+use futures::{SinkExt, StreamExt, stream};
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header};
 use http_body::{Body as _, Frame};
 use http_body_util::{BodyExt, StreamBody};
+use hyper::upgrade::Upgraded;
 use hyper_util::rt::TokioIo;
-use oxetcd_transport::server::{Account, Remote};
-use std::sync::Arc;
+use oxetcd_transport::server::{Account, Remote, message_too_large};
+use std::{pin::pin, sync::Arc, time::Duration};
+use tokio::{io::AsyncWriteExt, sync::mpsc};
 use tokio_tungstenite::{
     WebSocketStream,
     tungstenite::{
         self, Message,
+        error::CapacityError,
         handshake::derive_accept_key,
         protocol::{
             CloseFrame, Role, WebSocketConfig,
             frame::{
-                self,
+                self, FrameHeader,
                 coding::{CloseCode, Data, OpCode},
             },
         },
@@ -31,12 +34,18 @@ use tokio_tungstenite::{
 };
 use tonic::{Status, body::Body};
 
+type Socket = WebSocketStream<TokioIo<Upgraded>>;
+
 /// The capacity of the queue of client messages.
 const QUEUE_CAPACITY: usize = 16;
 /// The subprotocol that precedes a token.
 const BEARER: &str = "Bearer";
 /// The size of each buffer. It is small because there may be many sockets, most of them idle.
 const BUFFER_BYTES: usize = 4 << 10;
+/// A client shows that it still reads a large frame by taking this much of it.
+const PROGRESS_BYTES: usize = 32 << 10;
+/// How long the rest of a message that is too long is read and discarded.
+const LINGER: Duration = Duration::from_secs(2);
 
 /// Whether a request asks for a WebSocket upgrade.
 pub fn wanted(headers: &HeaderMap) -> bool {
@@ -87,7 +96,7 @@ pub(crate) fn open(gateway: Arc<Gateway>, mut request: Request<Body>, remote: Re
                         .await;
                 let evicted = futures::future::OptionFuture::from(account.as_ref().map(Account::evicted));
                 tokio::select! {
-                    () = serve(gateway, socket, request, token, remote) => {}
+                    _ = serve(gateway, socket, request, token, remote) => {}
                     Some(()) = evicted => {}
                 }
             }
@@ -104,19 +113,15 @@ fn token(headers: &HeaderMap) -> Option<HeaderValue> {
     HeaderValue::try_from(format!("{BEARER} {}", protocols.next()?)).ok()
 }
 
-/// Serves an open WebSocket until either side closes it.
-async fn serve<S>(
+/// Serves an open WebSocket until either side closes it. A call whose client has disconnected is dropped.
+async fn serve(
     gateway: Arc<Gateway>,
-    socket: S,
+    mut socket: Socket,
     request: Request<Body>,
     token: Option<HeaderValue>,
     remote: Remote,
-) where
-    S: Stream<Item = Result<Message, tungstenite::Error>> + Sink<Message, Error = tungstenite::Error> + Send,
-{
-    let (mut out, mut incoming) = socket.split();
-    let (mut values, body) = mpsc::channel::<Bytes>(QUEUE_CAPACITY);
-    let frames = body.map(|value| Ok::<_, Status>(Frame::data(value)));
+) -> tungstenite::Result<()> {
+    let (values, mut queued) = mpsc::channel::<Result<Frame<Bytes>, Status>>(QUEUE_CAPACITY);
     let (mut head, _) = request.into_parts();
     head.method = Method::POST;
     if let Some(token) = token {
@@ -125,70 +130,110 @@ async fn serve<S>(
     let is_unary = routes::strip_version(head.uri.path())
         .and_then(routes::find)
         .is_none_or(|route| !route.method.is_client_streaming());
-    let request = Request::from_parts(head, Body::new(StreamBody::new(frames)));
-    let reading = async {
-        let mut open = true;
-        while let Some(Ok(message)) = incoming.next().await {
-            let value = match message {
-                Message::Text(text) => Bytes::from(text),
-                Message::Binary(bytes) => bytes,
-                Message::Close(_) => break,
-                // Pings are answered by the library.
-                _ => continue,
+    let account = head.extensions.get::<Account>().cloned();
+    let body = StreamBody::new(stream::poll_fn(move |context| queued.poll_recv(context)));
+    let response = stream::once(respond(gateway, Request::from_parts(head, Body::new(body)), remote));
+    let mut pieces = pin!(response.flat_map(|response| stream::unfold(response.into_body(), next_piece)));
+    let mut values = Some(values);
+    let mut can_read = true;
+    let mut data = Data::Text;
+    loop {
+        let incoming = async {
+            // There is no room once the call takes no more requests. Further messages are then discarded.
+            let room = match values.clone() {
+                Some(values) => values.reserve_owned().await.ok(),
+                None => None,
             };
-            // The call may have ended, which the writing half reports.
-            open = open
-                && values.send(value).await.is_ok()
-                && values.send(Bytes::from_static(b"\n")).await.is_ok();
-            if is_unary {
-                values.close_channel();
-                open = false;
+            (socket.next().await, room)
+        };
+        tokio::select! {
+            (message, room) = incoming, if can_read => {
+                let value = match message {
+                    Some(Ok(message @ (Message::Text(_) | Message::Binary(_)))) => Ok(message.into_data()),
+                    // The library answers pings and a close.
+                    Some(Ok(_)) => continue,
+                    Some(Err(tungstenite::Error::Capacity(CapacityError::MessageTooLong { size, max_size })))
+                        if room.is_some() => Err(message_too_large(size, max_size)),
+                    Some(Err(_)) | None => return Ok(()),
+                };
+                can_read = value.is_ok();
+                values.take_if(|_| is_unary);
+                if let Some(room) = room {
+                    room.send(value.map(Frame::data));
+                }
+            }
+            piece = pieces.next() => match piece {
+                Some(Ok((text, is_final))) => {
+                    let header = FrameHeader { is_final, opcode: OpCode::Data(data), ..FrameHeader::default() };
+                    send_frame(&mut socket, header, text, account.as_ref()).await?;
+                    data = if is_final { Data::Text } else { Data::Continue };
+                }
+                // A line that was cut short stays unfinished. Browsers drop it, so only the close code shows
+                // the failure.
+                Some(Err(_)) => {
+                    let reason = "the response was cut short".into();
+                    return socket.close(Some(CloseFrame { code: CloseCode::Error, reason })).await;
+                }
+                None => break,
             }
         }
-    };
-    let writing = async { send_lines(respond(gateway, request, remote).await.into_body(), &mut out).await };
-    // When either direction ends, so does the other: a call whose client has disconnected is dropped.
-    tokio::select! {
-        () = reading => {}
-        _ = writing => {}
-    }
-}
-
-/// Sends each line of a response as a message, and closes the socket. A line of several pieces is fragmented,
-/// because the library's write buffer would keep the size of the largest frame.
-async fn send_lines<S: Sink<Message> + Unpin>(mut body: Body, out: &mut S) -> Result<(), S::Error> {
-    let fragment =
-        |piece, data, is_final| Message::Frame(frame::Frame::message(piece, OpCode::Data(data), is_final));
-    let mut data = Data::Text;
-    while let Some(frame) = body.frame().await {
-        let Ok(Ok(piece)) = frame.map(Frame::into_data) else {
-            // A line that was cut short stays unfinished. Browsers drop it, so only the close code shows the
-            // failure.
-            let failure = CloseFrame { code: CloseCode::Error, reason: "the response was cut short".into() };
-            return out.send(Message::Close(Some(failure))).await;
-        };
-        let text = piece.slice(..piece.strip_suffix(b"\n").map_or(piece.len(), <[u8]>::len));
-        let is_final = text.len() < piece.len() || body.is_end_stream();
-        out.send(fragment(text, data, is_final)).await?;
-        data = if is_final { Data::Text } else { Data::Continue };
     }
     if data == Data::Continue {
-        out.send(fragment(Bytes::new(), data, true)).await?;
+        socket.send(Message::Frame(frame::Frame::message(Bytes::new(), OpCode::Data(data), true))).await?;
     }
-    out.send(Message::Close(None)).await
+    socket.close(None).await?;
+    if !can_read {
+        // Closing a connection with unread input resets it, and the client would lose the error.
+        let _ = tokio::time::timeout(LINGER, tokio::io::copy(socket.get_mut(), &mut tokio::io::sink())).await;
+    }
+    Ok(())
+}
+
+/// The next piece of a response without its line feed, and whether it is known to end its message.
+async fn next_piece(mut body: Body) -> Option<(Result<(Bytes, bool), Status>, Body)> {
+    let piece = body.frame().await?.map(|frame| {
+        let piece = frame.into_data().unwrap_or_default();
+        match piece.strip_suffix(b"\n") {
+            Some(text) => (piece.slice(..text.len()), true),
+            None => (piece, body.is_end_stream()),
+        }
+    });
+    Some((piece, body))
+}
+
+/// Sends one frame. A large one bypasses the library, which would copy it into a buffer that never shrinks.
+async fn send_frame(
+    socket: &mut Socket,
+    header: FrameHeader,
+    text: Bytes,
+    account: Option<&Account>,
+) -> tungstenite::Result<()> {
+    if text.len() <= BUFFER_BYTES {
+        return socket.send(Message::Frame(frame::Frame::from_payload(header, text))).await;
+    }
+    // This charge only tracks whether the client reads.
+    let charge = account.map(|account| account.charge(0));
+    if let Some(charge) = &charge {
+        charge.lock().set_awaits_client(true);
+    }
+    // The library may still hold a part of a pong.
+    socket.flush().await?;
+    let (first, rest) = text.split_at(text.len().min(PROGRESS_BYTES));
+    let mut start = Vec::new();
+    header.format(text.len() as u64, &mut start)?;
+    start.extend_from_slice(first);
+    for slice in [&start[..]].into_iter().chain(rest.chunks(PROGRESS_BYTES)) {
+        socket.get_mut().write_all(slice).await?;
+        if let Some(charge) = &charge {
+            charge.lock().progress();
+        }
+    }
+    Ok(socket.get_mut().flush().await?)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[tokio::test]
-    async fn failure_within_a_line_closes_with_an_error_code() {
-        let frames = [Ok(Frame::data(Bytes::from_static(b"{"))), Err(Status::unavailable("stopped"))];
-        let mut sent = Vec::new();
-        let Ok(()) = send_lines(Body::new(StreamBody::new(futures::stream::iter(frames))), &mut sent).await;
-        assert!(matches!(sent.last(), Some(Message::Close(Some(close))) if close.code == CloseCode::Error));
-    }
 
     #[test]
     fn an_upgrade_needs_two_headers() {

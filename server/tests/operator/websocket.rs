@@ -6,7 +6,9 @@ use std::collections::BTreeSet;
 use tokio::net::TcpStream;
 use tokio_tungstenite::{
     WebSocketStream, client_async,
-    tungstenite::{Error, Message, client::IntoClientRequest, http::HeaderValue},
+    tungstenite::{
+        Error, Message, client::IntoClientRequest, http::HeaderValue, protocol::frame::FrameSocket,
+    },
 };
 use tonic_reflection::pb::v1::{
     ServerReflectionRequest, server_reflection_client::ServerReflectionClient,
@@ -69,6 +71,47 @@ async fn watch_works_over_websocket() -> Outcome {
             .contains("\netcd_debugging_mvcc_watch_stream_total 0\n")
     };
     wait_until("the stream ends", async || streams()).await;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_large_message_is_one_frame() -> Outcome {
+    let dir = tempfile::tempdir()?;
+    let server = Server::start(dir.path(), &[]);
+    let put = format!(r#"{{"key":"Zm9v","value":"{}"}}"#, "A".repeat(400_000));
+    assert_eq!(http(server.endpoint(), "POST", "/v3/kv/put", &put).status, 200);
+    let watch = r#"{"create_request":{"key":"Zm9v","start_revision":1}}"#;
+    for (path, request) in [("/v3/watch", watch), ("/v3/kv/range", r#"{"key":"Zm9v"}"#)] {
+        let mut socket = open(&server, path, &[]).await?;
+        socket.send(Message::text(request)).await?;
+        let connection = socket.into_inner().into_std()?;
+        connection.set_nonblocking(false)?;
+        let mut frames = FrameSocket::new(connection);
+        loop {
+            let frame = frames.read(None)?.ok_or("it was closed")?;
+            assert!(frame.header().is_final, "{path}");
+            serde_json::from_slice::<serde_json::Value>(frame.payload())?;
+            if frame.payload().len() > 400_000 {
+                break;
+            }
+        }
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_oversized_request_of_a_stream_is_refused() -> Outcome {
+    let dir = tempfile::tempdir()?;
+    let server = Server::start(dir.path(), &["--max-request-bytes=1000"]);
+    let request = format!(r#"{{"create_request":{{"key":"{}"}}}}"#, "A".repeat(1_100_000));
+    for path in ["/v3/watch", "/v3/lease/keepalive"] {
+        // The member may close the connection before it has read all of the request.
+        let mut socket = open(&server, path, &[]).await?;
+        let _ = socket.send(Message::text(&request)).await;
+        assert_eq!(next(&mut socket).await?["error"]["http_code"], 429, "{path}");
+        let answer = http(server.endpoint(), "POST", path, &request);
+        assert!(answer.status == 429 && answer.body.contains("larger than max"), "{path}: {}", answer.body);
+    }
     Ok(())
 }
 

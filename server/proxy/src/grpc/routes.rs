@@ -15,6 +15,7 @@ use bytes::{BufMut, Bytes};
 use http::{Request, Response};
 use hyper::body::Incoming;
 use oxetcd_api::etcdserverpb::MemberListRequest;
+use oxetcd_api::internal::decoded_size;
 use oxetcd_client::leasing::Leasing;
 use oxetcd_transport::server::{
     Account, Drained, Handler, Policy, Remote, ResponseFuture, boxed, inflated, is_compressed, is_grpc,
@@ -23,6 +24,7 @@ use oxetcd_transport::server::{
 };
 use prost::Message;
 use std::{sync::Arc, time::Instant};
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tonic::{Status, body::Body, metadata::MetadataMap};
 
 /// The allowance for a request's encoding overhead.
@@ -63,6 +65,10 @@ impl Handler for Port {
     }
 }
 
+/// The memory of all decoded transactions, apart from the small ones. Further ones wait, still encoded.
+const TXN_MEMORY_BYTES: usize = 64 << 20;
+const SMALL_TXN_BYTES: usize = 64 << 10;
+
 /// The services of the proxy.
 pub(crate) struct Routes {
     upstream: Upstream,
@@ -72,6 +78,7 @@ pub(crate) struct Routes {
     kv: KvProxy,
     watch: WatchProxy,
     limit_bytes: usize,
+    txn_memory: Semaphore,
     log_calls: bool,
 }
 
@@ -94,6 +101,7 @@ impl Routes {
             watch,
             cache,
             limit_bytes,
+            txn_memory: Semaphore::new(TXN_MEMORY_BYTES),
             log_calls: options.log_calls,
             upstream,
             metrics,
@@ -187,16 +195,23 @@ impl Routes {
         }
     }
 
-    /// The metadata and the single message of a request.
+    /// The metadata and the single message of a request, with the memory that a large transaction has waited for.
     async fn message<M: Message + Default>(
         &self,
         request: Request<Body>,
-    ) -> Result<(MetadataMap, M), Status> {
+    ) -> Result<(MetadataMap, M, Option<SemaphorePermit<'_>>), Status> {
         let (head, body) = request.into_parts();
-        Ok((
-            MetadataMap::from_headers(head.headers),
-            unary::decode(unary::unframe(read(body, self.limit_bytes).await?)?)?,
-        ))
+        let message = unary::unframe(read(body, self.limit_bytes).await?)?;
+        let decoded_bytes = match head.uri.path() {
+            kv::TXN => decoded_size::of_txn(&message, self.limit_bytes)
+                .map_err(|_| Status::invalid_argument("etcdserver: too many operations in txn request"))?,
+            _ => 0,
+        };
+        let mut memory = None;
+        if decoded_bytes > SMALL_TXN_BYTES {
+            memory = self.txn_memory.acquire_many(decoded_bytes.min(TXN_MEMORY_BYTES) as u32).await.ok();
+        }
+        Ok((MetadataMap::from_headers(head.headers), unary::decode(message)?, memory))
     }
 
     /// Serves a unary call; `serve` returns the response in wire format.
@@ -207,14 +222,14 @@ impl Routes {
     ) -> Response<Body> {
         let response = match self.message(request).await {
             // Boxed, or the future of every call would be as large as the largest.
-            Ok((metadata, message)) => Box::pin(serve(metadata, message)).await,
+            Ok((metadata, message, _memory)) => Box::pin(serve(metadata, message)).await,
             Err(status) => Err(status),
         };
         response.map_or_else(Status::into_http, respond)
     }
 
     async fn range_stream(&self, request: Request<Body>) -> Result<Response<Body>, Status> {
-        let (metadata, range) = self.message(request).await?;
+        let (metadata, range, _) = self.message(request).await?;
         Box::pin(self.kv.range_stream(metadata, range)).await
     }
 

@@ -4,6 +4,7 @@
 //! IPv4 address, plain text, the same second as in the previous line) avoids `fmt`.
 
 use super::{Record, details};
+use oxetcd_api::internal::decoded_size;
 use oxetcd_logging::time_stamp;
 use oxetcd_transport::server::Remote;
 use std::{
@@ -41,7 +42,9 @@ impl Lines {
             name(lines, "certificate", certificate.as_bytes());
         }
         name(lines, "method", record.path.trim_start_matches('/').as_bytes());
-        details::push(lines, &record.path, request);
+        if record.code == Code::Ok || decoded_size::is_describable(request) {
+            details::push(lines, &record.path, request);
+        }
         if let Some(lease) = record.user.as_ref().and_then(|seen| seen.granted_lease().get()) {
             id(lines, "granted_lease", lease.cast_unsigned());
         }

@@ -83,13 +83,12 @@ impl CallMemory {
         bytes
     }
 
-    /// Reserves memory for the `previous_bytes` of previous values that a write will return. This may refuse
+    /// Reserves memory for `more_bytes`: the decoded request, or the previous values that a write will return. This may refuse
     /// the call, which is safe because nothing is written yet.
-    pub(crate) async fn expect(&mut self, previous_bytes: usize) -> Result<(), Status> {
-        let account =
-            self.account.as_ref().filter(|account| previous_bytes > 0 && account.counts(previous_bytes));
+    pub(crate) async fn expect(&mut self, more_bytes: usize) -> Result<(), Status> {
+        let account = self.account.as_ref().filter(|account| more_bytes > 0 && account.counts(more_bytes));
         if let Some(account) = account.cloned() {
-            let bytes = self.release() + previous_bytes;
+            let bytes = self.release() + more_bytes;
             self.charge = Some(Box::pin(account.reserve(bytes, self.request_bytes)).await?);
         }
         Ok(())

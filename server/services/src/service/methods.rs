@@ -11,7 +11,8 @@ use crate::{
 };
 use bytes::Bytes;
 use futures::{TryFutureExt, future::BoxFuture};
-use oxetcd_api::etcdserverpb as pb;
+use oxetcd_api::{etcdserverpb as pb, internal::decoded_size};
+use oxetcd_mvcc::check::Invalid;
 use oxetcd_node::{Context, Node};
 use oxetcd_transport::server::unary::{self, Reply};
 use prost::Message;
@@ -29,6 +30,7 @@ pub(crate) struct Received<'a> {
 
 impl Received<'_> {
     fn decode<M: Message + Default>(self) -> Result<M, Status> {
+        decoded_size::check(self.message, self.node.limits().max_message_bytes()).map_err(too_many)?;
         unary::decode(self.message.clone())
     }
 
@@ -38,6 +40,10 @@ impl Received<'_> {
         self.node.admit(self.context).await.map_err(crate::status::of)?;
         Ok(LocalKv::new(self.node.clone(), self.closing.clone(), self.context.clone()))
     }
+}
+
+fn too_many(_: decoded_size::TooManyElements) -> Status {
+    Status::invalid_argument(Invalid::TooManyOperations.to_string())
 }
 
 pub(crate) type Serve =
@@ -210,6 +216,8 @@ async fn delete_range(call: Received<'_>, memory: &mut CallMemory) -> Result<Enc
 
 async fn txn(call: Received<'_>, memory: &mut CallMemory) -> Result<Encoded, Status> {
     let keys = call.node.keys();
+    let decoded_bytes = decoded_size::of_txn(call.message, call.node.limits().max_message_bytes());
+    memory.expect(decoded_bytes.map_err(too_many)?).await?;
     let request = call.decode()?;
     let run = |request| async move {
         encode_parts(keys.txn_encoded(call.context, request).await.map_err(status::of)?)

@@ -1,168 +1,200 @@
-//! Checks JSON before the library parses it, for input that Go's protojson (and so etcd) rejects or reads
-//! differently.
+//! Translates a request from JSON to protobuf, by the rules of Go's protojson and with its error messages.
 //!
-//! prost-reflect builds the message, but it accepts duplicate fields and the numbers `"+1"` and `"01"`, and
-//! rejects `"1e1"`. So each object is first walked with its descriptor: errors get protojson's messages with
-//! line and column, integers are normalized to plain digits, and base64 loses its line breaks. Other values
-//! stay slices of the text and are not decoded.
+//! Each object is walked with its descriptor, and its fields are encoded as they are met. No tree of values is
+//! built, because that of a transaction with many operations takes 60 times the memory of its text.
 
 use crate::json_error::{JsonError, Position};
-use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
-use serde::{
-    Deserialize, Deserializer,
-    de::{MapAccess, SeqAccess, Visitor},
+use base64::{
+    Engine as _, alphabet,
+    engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig},
 };
+use prost::encoding::{WireType, encode_key, encode_varint};
+use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
+use serde::Deserialize as _;
 use serde_json::value::RawValue;
-use std::{borrow::Cow, collections::HashSet, fmt};
+use std::{borrow::Cow, collections::HashSet};
 
-/// The deepest nesting that is validated. Each level is parsed once for every enclosing level, so it must be
-/// bounded. Deeper messages are left to prost-reflect, which has its own limit.
-const MAX_DEPTH: usize = 40;
+/// The deepest nesting of messages, of which a nested transaction takes two. It bounds the recursion.
+const MAX_DEPTH: usize = 86;
 
-/// Validates the first JSON value of `text`, and returns it with normalized integers and base64.
+const LENIENT: GeneralPurposeConfig = GeneralPurposeConfig::new()
+    .with_decode_padding_mode(DecodePaddingMode::Indifferent)
+    .with_decode_allow_trailing_bits(true);
+const ALPHABETS: [GeneralPurpose; 2] =
+    [GeneralPurpose::new(&alphabet::STANDARD, LENIENT), GeneralPurpose::new(&alphabet::URL_SAFE, LENIENT)];
+
+/// Encodes the first JSON value of `text` as a message of this `kind`.
 ///
 /// # Errors
 /// When protojson would reject it.
-pub(super) fn validate<'a>(kind: &MessageDescriptor, text: &'a str) -> Result<Cow<'a, str>, JsonError> {
+pub(super) fn transcode(kind: &MessageDescriptor, text: &str) -> Result<Vec<u8>, JsonError> {
     let mut source = serde_json::Deserializer::from_str(text);
     let value = <&RawValue>::deserialize(&mut source).map_err(|error| JsonError::syntax(text, error))?.get();
-    let mut validator = Validator { text: value, depth: 0, replacements: Vec::new() };
-    validator.message(kind, value)?;
-    if validator.replacements.is_empty() {
-        return Ok(Cow::Borrowed(value));
-    }
-    let mut normalized = String::with_capacity(value.len());
-    let mut done = 0;
-    for (start, end, replacement) in validator.replacements {
-        normalized.push_str(&value[done..start]);
-        normalized.push_str(&replacement);
-        done = end;
-    }
-    normalized.push_str(&value[done..]);
-    Ok(Cow::Owned(normalized))
+    Transcoder { text: value, rest: value }.message(kind, 0)
 }
 
-struct Validator<'a> {
+/// Walks through JSON whose syntax is valid.
+struct Transcoder<'a> {
     text: &'a str,
-    depth: usize,
-    /// The start, end and new text of each value that needs normalizing, in text order.
-    replacements: Vec<(usize, usize, String)>,
+    rest: &'a str,
 }
 
-impl<'a> Validator<'a> {
-    fn message(&mut self, kind: &MessageDescriptor, value: &'a str) -> Result<(), JsonError> {
-        let Some(members) = members(value) else { return Err(self.unexpected(value)) };
+impl<'a> Transcoder<'a> {
+    fn message(&mut self, kind: &MessageDescriptor, depth: usize) -> Result<Vec<u8>, JsonError> {
+        if depth > MAX_DEPTH {
+            return Err(JsonError::TooDeep);
+        }
+        self.open("{")?;
+        let mut out = Vec::new();
         let mut seen = HashSet::new();
         let mut chosen = HashSet::new();
-        let mut previous_end = self.offset(value) + 1;
-        for (name, value) in members {
-            let offset = previous_end + self.text[previous_end..].find('"').unwrap_or(0);
-            previous_end = self.offset(value) + value.len();
+        while self.has_next("}") {
+            let key = self.value()?;
+            self.skip(":");
+            let name = string(key).ok_or_else(|| self.unexpected(key))?;
             let by_name = || kind.get_field_by_name(&name);
-            let Some(field) = kind.get_field_by_json_name(&name).or_else(by_name) else { continue };
+            let Some(field) = kind.get_field_by_json_name(&name).or_else(by_name) else {
+                self.value()?;
+                continue;
+            };
             if !seen.insert(field.number()) {
-                return Err(JsonError::DuplicateField { position: Position::of(self.text, offset), name });
+                return Err(JsonError::DuplicateField { position: self.position(key), name: name.into() });
             }
-            if value == "null" {
+            if self.skip("null") {
                 continue;
             }
             if let Some(oneof) = field.containing_oneof().filter(|oneof| !oneof.is_synthetic())
                 && !chosen.insert(oneof.full_name().to_owned())
             {
-                let position = Position::of(self.text, offset);
                 let oneof = oneof.full_name().to_owned();
-                return Err(JsonError::OneofAlreadySet { position, name, oneof });
+                return Err(JsonError::OneofAlreadySet {
+                    position: self.position(key),
+                    name: name.into(),
+                    oneof,
+                });
             }
-            self.field(&field, value)?;
+            if !field.is_list() {
+                self.field(&field, depth, &mut out)?;
+                continue;
+            }
+            self.open("[")?;
+            while self.has_next("]") {
+                self.field(&field, depth, &mut out)?;
+            }
+        }
+        Ok(out)
+    }
+
+    /// Appends one value of `field` to `out`.
+    fn field(&mut self, field: &FieldDescriptor, depth: usize, out: &mut Vec<u8>) -> Result<(), JsonError> {
+        if let Kind::Message(kind) = field.kind() {
+            prost::encoding::bytes::encode(field.number(), &self.message(&kind, depth + 1)?, out);
+            return Ok(());
+        }
+        let value = self.value()?;
+        let encoded = match field.kind() {
+            Kind::String => string(value).map(|text| Encoded::Bytes(text.into_owned().into())),
+            Kind::Bytes => string(value).and_then(|text| base64(&text)).map(Encoded::Bytes),
+            Kind::Bool => value.parse::<bool>().ok().map(|value| Encoded::Varint(value.into())),
+            Kind::Enum(kind) => match string(value).map(|name| kind.get_value_by_name(&name)) {
+                Some(Some(known)) => Some(Encoded::Varint(known.number().into())),
+                // An unknown name is ignored, as an unknown field is.
+                Some(None) => return Ok(()),
+                None => integer::<i32>(value),
+            },
+            Kind::Int32 => integer::<i32>(value),
+            Kind::Uint32 => integer::<u32>(value),
+            Kind::Int64 => integer::<i64>(value),
+            Kind::Uint64 => integer::<u64>(value),
+            // etcd's requests have no other types.
+            _ => None,
+        };
+        match encoded {
+            Some(Encoded::Varint(number)) => {
+                encode_key(field.number(), WireType::Varint, out);
+                // A negative number is encoded as its two's complement.
+                encode_varint(number as u64, out);
+            }
+            Some(Encoded::Bytes(bytes)) => prost::encoding::bytes::encode(field.number(), &bytes, out),
+            None => {
+                let name = field.json_name().to_owned();
+                let position = self.position(value);
+                return Err(JsonError::InvalidValue {
+                    position,
+                    kind: field.kind(),
+                    name,
+                    value: token(value),
+                });
+            }
         }
         Ok(())
     }
 
-    fn field(&mut self, field: &FieldDescriptor, value: &'a str) -> Result<(), JsonError> {
-        if field.is_map() {
-            return Ok(());
-        }
-        if !field.is_list() {
-            return self.single(field, value);
-        }
-        let Some(elements) = elements(value) else { return Err(self.unexpected(value)) };
-        elements.into_iter().try_for_each(|value| self.single(field, value))
+    /// Consumes `token` if it comes next.
+    fn skip(&mut self, token: &str) -> bool {
+        self.rest = self.rest.trim_ascii_start();
+        self.rest.strip_prefix(token).map(|rest| self.rest = rest).is_some()
     }
 
-    fn single(&mut self, field: &FieldDescriptor, value: &'a str) -> Result<(), JsonError> {
-        let is_text = value.starts_with('"');
-        let fits = match field.kind() {
-            Kind::Message(_) if self.depth == MAX_DEPTH => return Ok(()),
-            Kind::Message(kind) => {
-                self.depth += 1;
-                let read = self.message(&kind, value);
-                self.depth -= 1;
-                return read;
-            }
-            Kind::Bool => matches!(value, "true" | "false"),
-            Kind::Bytes if is_text => {
-                self.join_lines(value);
-                true
-            }
-            Kind::String | Kind::Bytes => is_text,
-            Kind::Enum(_) => is_text || self.number(value, i32::MIN.into(), i32::MAX.into()),
-            Kind::Int32 | Kind::Sint32 | Kind::Sfixed32 => {
-                self.number(value, i32::MIN.into(), i32::MAX.into())
-            }
-            Kind::Uint32 | Kind::Fixed32 => self.number(value, 0, u32::MAX.into()),
-            Kind::Int64 | Kind::Sint64 | Kind::Sfixed64 => {
-                self.number(value, i64::MIN.into(), i64::MAX.into())
-            }
-            Kind::Uint64 | Kind::Fixed64 => self.number(value, 0, u64::MAX.into()),
-            Kind::Double | Kind::Float => true,
-        };
-        if fits {
-            return Ok(());
-        }
-        let name = field.json_name().to_owned();
-        let position = self.position(value);
-        Err(JsonError::InvalidValue { position, kind: field.kind(), name, value: value.to_owned() })
+    /// Enters an object or a list.
+    fn open(&mut self, bracket: &str) -> Result<(), JsonError> {
+        if self.skip(bracket) { Ok(()) } else { self.value().and_then(|value| Err(self.unexpected(value))) }
     }
 
-    /// Whether a value, quoted or not, is an integer within the bounds. Records it if it needs normalizing.
-    fn number(&mut self, value: &'a str, min: i128, max: i128) -> bool {
-        let bare = value.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).unwrap_or(value);
-        let Some(number) = parse_integer(bare).filter(|number| (min..=max).contains(number)) else {
-            return false;
-        };
-        if bare.contains(['.', 'e', 'E']) || bare == "-0" {
-            self.replace(value, number.to_string());
-        }
-        true
+    /// Whether the object or list goes on. If not, its closing `bracket` is consumed.
+    fn has_next(&mut self, bracket: &str) -> bool {
+        self.skip(",") || !self.skip(bracket)
     }
 
-    /// Removes the line breaks that tools such as `base64` insert, and that Go's decoder skips.
-    fn join_lines(&mut self, value: &'a str) {
-        if value.contains('\\')
-            && let Ok(text) = serde_json::from_str::<String>(value)
-        {
-            self.replace(value, serde_json::Value::from(text.replace(['\r', '\n'], "")).to_string());
-        }
-    }
-
-    fn replace(&mut self, value: &'a str, replacement: String) {
-        self.replacements.push((self.offset(value), self.offset(value) + value.len(), replacement));
-    }
-
-    /// The offset of a slice of the text.
-    fn offset(&self, part: &str) -> usize {
-        part.as_ptr() as usize - self.text.as_ptr() as usize
+    /// Consumes the next value, and returns its text.
+    fn value(&mut self) -> Result<&'a str, JsonError> {
+        let rest = self.rest.trim_ascii_start();
+        let value = <&RawValue>::deserialize(&mut serde_json::Deserializer::from_str(rest));
+        let value = value.map_err(JsonError::Syntax)?.get();
+        self.rest = &rest[value.len()..];
+        Ok(value)
     }
 
     fn position(&self, part: &str) -> Position {
-        Position::of(self.text, self.offset(part))
+        Position::of(self.text, part.as_ptr().addr() - self.text.as_ptr().addr())
     }
 
     fn unexpected(&self, value: &str) -> JsonError {
-        // The token of an array or object is its opening bracket.
-        let token = if value.starts_with(['[', '{']) { &value[..1] } else { value };
-        JsonError::UnexpectedToken { position: self.position(value), token: token.to_owned() }
+        JsonError::UnexpectedToken { position: self.position(value), token: token(value) }
     }
+}
+
+/// How an error shows a value: a list or an object by its opening bracket.
+fn token(value: &str) -> String {
+    if value.starts_with(['[', '{']) { &value[..1] } else { value }.to_owned()
+}
+
+/// A value as protobuf has it.
+enum Encoded {
+    Varint(i128),
+    Bytes(Vec<u8>),
+}
+
+/// The content of a valid JSON value, if that is a string.
+fn string(value: &str) -> Option<Cow<'_, str>> {
+    let content = value.strip_prefix('"')?.strip_suffix('"')?;
+    if content.contains('\\') {
+        serde_json::from_str(value).ok().map(Cow::Owned)
+    } else {
+        Some(content.into())
+    }
+}
+
+/// Decodes either alphabet. Like Go, it skips the line breaks that tools such as `base64` insert.
+fn base64(text: &str) -> Option<Vec<u8>> {
+    let decode = |text: &str| ALPHABETS.iter().find_map(|alphabet| alphabet.decode(text).ok());
+    decode(text).or_else(|| decode(&text.replace(['\r', '\n'], "")))
+}
+
+/// A value, quoted or not, that is an integer within the bounds of `T`.
+fn integer<T: TryFrom<i128>>(value: &str) -> Option<Encoded> {
+    let number = parse_integer(&string(value).unwrap_or(value.into()))?;
+    T::try_from(number).ok().map(|_| Encoded::Varint(number))
 }
 
 /// Parses a JSON number whose value is an integer, even if it has a fraction or an exponent.
@@ -201,55 +233,18 @@ fn parse_integer(text: &str) -> Option<i128> {
     Some(if negative { -number } else { number })
 }
 
-fn members(text: &str) -> Option<Vec<(String, &str)>> {
-    struct Members;
-    impl<'de> Visitor<'de> for Members {
-        type Value = Vec<(String, &'de str)>;
-
-        fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-            f.write_str("an object")
-        }
-
-        fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
-            let mut found = Vec::new();
-            while let Some((name, value)) = map.next_entry::<String, &RawValue>()? {
-                found.push((name, value.get()));
-            }
-            Ok(found)
-        }
-    }
-    serde_json::Deserializer::from_str(text).deserialize_map(Members).ok()
-}
-
-fn elements(text: &str) -> Option<Vec<&str>> {
-    struct Elements;
-    impl<'de> Visitor<'de> for Elements {
-        type Value = Vec<&'de str>;
-
-        fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-            f.write_str("a list")
-        }
-
-        fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Self::Value, A::Error> {
-            let mut found = Vec::new();
-            while let Some(value) = list.next_element::<&RawValue>()? {
-                found.push(value.get());
-            }
-            Ok(found)
-        }
-    }
-    serde_json::Deserializer::from_str(text).deserialize_seq(Elements).ok()
-}
-
 #[cfg(test)]
 mod tests {
-    use super::{parse_integer, validate};
+    use super::{parse_integer, transcode};
     use crate::routes;
-    use std::borrow::Cow;
+    use prost_reflect::DynamicMessage;
 
+    /// The request as a protobuf library reads and prints it.
     fn of(path: &str, text: &str) -> Result<String, String> {
-        let route = routes::strip_version(path).and_then(routes::find).expect("a path of the gateway");
-        validate(&route.method.input(), text).map(Cow::into_owned).map_err(|error| error.to_string())
+        let kind = routes::strip_version(path).and_then(routes::find).expect("a route").method.input();
+        let encoded = transcode(&kind, text).map_err(|error| error.to_string())?;
+        let message = DynamicMessage::decode(kind, &encoded[..]).expect("a valid message");
+        Ok(serde_json::to_string(&message).expect("printable"))
     }
 
     fn range(text: &str) -> Result<String, String> {
@@ -260,7 +255,7 @@ mod tests {
     fn only_base64_loses_its_line_breaks() {
         let wrapped =
             r#"{"success":[{"request_put":{"key":"YW\r\nJj\n","lease":1e1,"value":"YQ\u000a=="}}]}"#;
-        let joined = r#"{"success":[{"request_put":{"key":"YWJj","lease":10,"value":"YQ=="}}]}"#;
+        let joined = r#"{"success":[{"requestPut":{"key":"YWJj","value":"YQ==","lease":"10"}}]}"#;
         assert_eq!(of("/v3/kv/txn", wrapped).as_deref(), Ok(joined));
         assert_eq!(of("/v3/auth/user/get", r#"{"name":"a\nb"}"#).as_deref(), Ok(r#"{"name":"a\nb"}"#));
     }
@@ -295,10 +290,10 @@ mod tests {
         for (text, number) in cases {
             assert_eq!(parse_integer(text), number, "{text}");
         }
-        assert_eq!(range(r#"{"limit":"1e1"}"#).as_deref(), Ok(r#"{"limit":10}"#));
+        assert_eq!(range(r#"{"limit":"1e1"}"#).as_deref(), Ok(r#"{"limit":"10"}"#));
         assert_eq!(
             range(r#" {"limit": 1.0 ,"revision":"2", "sort_order":1e0} x"#).as_deref(),
-            Ok(r#"{"limit": 1 ,"revision":"2", "sort_order":1}"#)
+            Ok(r#"{"limit":"1","revision":"2","sortOrder":"ASCEND"}"#)
         );
     }
 
@@ -370,7 +365,7 @@ mod tests {
     }
 
     proptest::proptest! {
-        /// No input panics, and accepted input stays valid JSON.
+        /// No input panics, and accepted input becomes a valid message.
         #[test]
         fn no_input_panics(text in "[\\[\\]{}:,\" \n]{0,3}(\"(key|limit|\u{e4}|success|requestRange)\"?[:, ]{0,2}(-?[0-9.eE]{0,5}|null|\\{|\\[|\"YQ==\"|\\\\u00e4)[\\]},]{0,2}){0,4}") {
             for path in ["/v3/kv/range", "/v3/kv/txn"] {
