@@ -4,6 +4,8 @@
 //! command that reads warns. No message repeats the unused text, which may be secret.
 
 use crate::{
+    exit,
+    failure::Failure,
     go::{
         os_error,
         quote::quote,
@@ -12,21 +14,22 @@ use crate::{
     print::counted,
     waiting,
 };
+use oxetcd_gotext::input::Limit;
 use std::{
     cell::OnceCell,
-    io::{self, IsTerminal as _, Read as _},
+    io::{self, IsTerminal as _},
 };
 
-/// Reads the value of a key from standard input, to its end. Returns `None` if the input is empty or
-/// unreadable.
-pub(crate) fn read_value() -> Option<Vec<u8>> {
+/// Reads the value of a key from standard input, to its end. Returns `None` if the input is empty.
+pub(crate) fn read_value() -> Result<Option<Vec<u8>>, Failure> {
     waiting::for_input("no value was given, so it is read from the terminal; end it with Ctrl+D");
-    let mut value = Vec::new();
-    if let Err(error) = io::stdin().read_to_end(&mut value) {
-        errln!("Warning: cannot read the value from standard input: {}", os_error(&error));
-        return None;
-    }
-    (!value.is_empty()).then_some(value)
+    let value = Limit::Request.read(io::stdin()).map_err(|error| {
+        Failure::new(
+            exit::BAD_ARGS,
+            format!("cannot read the value from standard input: {}", os_error(&error)),
+        )
+    })?;
+    Ok((!value.is_empty()).then_some(value))
 }
 
 /// How many bytes a pipe, socket or file on standard input can deliver without waiting. What is typed ahead

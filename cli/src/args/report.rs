@@ -17,7 +17,15 @@ pub(super) fn usage_error(path: &[&'static Command], error: &UsageError) {
             remedy::show(&format!("did you mean `{other}`?"));
         }
     } else {
-        with_usage(path, &error.to_string(), flag_hint(path, error));
+        let advice = flag_hint(path, error);
+        let message = match &advice {
+            // A script's log must show the expected form too.
+            Some(form) if matches!(error, UsageError::InvalidValue { .. }) && !hint::is_enabled() => {
+                format!("{error}\nHint: {form}")
+            }
+            _ => error.to_string(),
+        };
+        with_usage(path, &message, advice);
     }
 }
 

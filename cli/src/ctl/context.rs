@@ -15,7 +15,7 @@ use crate::{
 };
 use oxetcd_config::{Section, decode_text, parse_sections};
 use std::{
-    env, fs,
+    env,
     os::unix::ffi::OsStringExt as _,
     path::{Path, PathBuf},
 };
@@ -239,7 +239,7 @@ fn read_password(path: &Path) -> Result<String, Failure> {
 }
 
 fn read(path: &Path, what: &str) -> Result<Vec<u8>, Failure> {
-    fs::read(path).map_err(|error| {
+    oxetcd_gotext::input::Limit::Settings.read_file(path).map_err(|error| {
         bad_args(format!("cannot read {what} from {}: {}", path.display(), os_error(&error)))
     })
 }

@@ -131,7 +131,7 @@ fn status_table(list: &[(String, StatusResponse)]) -> Table {
             size(status.db_size),
             size(status.db_size_in_use),
             format!("{}%", 100 - used),
-            size(status.db_size_quota),
+            if status.db_size_quota < 0 { "none".to_owned() } else { size(status.db_size_quota) },
             (status.leader == member).to_string(),
             status.is_learner.to_string(),
             status.raft_term.to_string(),

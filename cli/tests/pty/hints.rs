@@ -44,7 +44,7 @@ fn mistakes_keep_their_error_and_exit_code_and_get_a_hint() {
         ("etcdctl get k --command-timeout 1s", "leave --command-timeout out"),
         ("etcdutl defrag --datadir x", "did you mean --data-dir?"),
         ("etcd --datadir x", "did you mean --data-dir?"),
-        ("etcd --heartbeat-interval 1s", "--heartbeat-interval takes a whole number"),
+        ("etcd --heartbeat-interval", "--heartbeat-interval takes a whole number"),
         ("etcd --conf x", "did you mean --config-file?"),
         ("etcd version", "did you mean `etcd --version`?"),
         ("etcd grpc-proxy start --endpoint x", "did you mean --endpoints?"),

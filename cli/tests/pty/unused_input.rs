@@ -106,3 +106,16 @@ fn a_piped_password_that_would_be_cut_or_empty_is_refused() {
         ctl user get root --user root:first; ctl user get bob --user bob:second";
     run(&server, script, "first\nsecond\n");
 }
+
+#[test]
+fn endless_input_is_refused_with_its_limit() {
+    let server = Server::start();
+    for (script, limit) in [
+        ("ctl put k </dev/zero", "limit of 480 MiB"),
+        ("ctl txn </dev/zero", "limit of 480 MiB"),
+        ("ctl --cacert /dev/zero get k", "limit of 64 MiB"),
+        ("ctl user add u --interactive=false </dev/zero", "limit of 1 MiB"),
+    ] {
+        assert_refused(&server, script, "", limit);
+    }
+}

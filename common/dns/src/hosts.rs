@@ -31,7 +31,7 @@ pub fn resolve(host: &str) -> impl Future<Output = io::Result<Vec<IpAddr>>> + us
 pub(crate) fn split(address: &str) -> io::Result<(&str, u16)> {
     let invalid = |text| io::Error::new(io::ErrorKind::InvalidInput, text);
     let parts = split_host_port(address).or_else(|| address.rsplit_once(':'));
-    let (host, port) = parts.ok_or_else(|| invalid("invalid socket address"))?;
+    let (host, port) = parts.ok_or_else(|| invalid("invalid socket address; expected HOST:PORT"))?;
     Ok((host, port.parse().map_err(|_| invalid("invalid port value"))?))
 }
 

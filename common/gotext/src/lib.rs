@@ -12,6 +12,7 @@
 
 pub mod duration;
 pub mod hint;
+pub mod input;
 pub mod number;
 pub mod os;
 pub mod password;

@@ -74,6 +74,7 @@ fn read_until(input: impl AsFd, ends: &[u8]) -> io::Result<Vec<u8>> {
         && rustix::io::retry_on_intr(|| rustix::io::read(&input, &mut byte))? == 1
     {
         typed.extend(byte);
+        oxetcd_gotext::input::Limit::Settings.check(typed.len())?;
     }
     Ok(typed)
 }

@@ -50,7 +50,9 @@ pub enum TlsError {
         problem: String,
     },
     /// An unknown cipher suite.
-    #[error("unexpected TLS cipher suite {0:?}")]
+    #[error(
+        "unexpected TLS cipher suite {0:?}; expected names such as TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256"
+    )]
     Suite(String),
     /// The options allow no handshake, or a certificate cannot be generated.
     #[error("{0}")]

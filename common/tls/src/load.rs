@@ -19,7 +19,9 @@ use std::{
 };
 
 fn read(path: &Path) -> Result<Vec<u8>, TlsError> {
-    std::fs::read(path).map_err(|error| TlsError::Read { path: path.to_owned(), error })
+    oxetcd_gotext::input::Limit::Certificates
+        .read_file(path)
+        .map_err(|error| TlsError::Read { path: path.to_owned(), error })
 }
 
 fn content(path: &Path, problem: impl std::fmt::Display) -> TlsError {

@@ -58,7 +58,9 @@ pub fn self_signed(dir: &Path, hosts: &[String], years: u64) -> Result<(PathBuf,
 
 /// Whether the file holds nothing but white space and zero bytes, as after a full disk or a power cut.
 fn is_blank(path: &Path) -> bool {
-    fs::read(path).is_ok_and(|bytes| bytes.iter().all(|byte| *byte == 0 || byte.is_ascii_whitespace()))
+    oxetcd_gotext::input::Limit::Certificates
+        .read_file(path)
+        .is_ok_and(|bytes| bytes.iter().all(|byte| *byte == 0 || byte.is_ascii_whitespace()))
 }
 
 /// Replaces `path` by a complete, synced file.

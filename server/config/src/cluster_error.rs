@@ -8,7 +8,7 @@ use oxetcd_gotext::url::MemberUrlError;
 #[non_exhaustive]
 pub enum ClusterError {
     /// A peer URL is invalid.
-    #[error("error setting up initial cluster: {0}")]
+    #[error("error setting up initial cluster: {0}; expected NAME=URL pairs, separated by commas")]
     Url(#[from] MemberUrlError),
     /// The member's own name is not in the list.
     #[error("couldn't find local name {0:?} in the initial cluster configuration")]

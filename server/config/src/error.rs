@@ -1,7 +1,7 @@
 //! Errors of loading a configuration.
 
-use crate::{cluster_error::ClusterError, file_error::FileError, value::ValueError};
-use oxetcd_gotext::{duration::DurationError, os::error_text};
+use crate::{cluster_error::ClusterError, file_error::FileError, flag::Flag, table, value::ValueError};
+use oxetcd_gotext::{duration::DurationError, hint::DURATION, os::error_text};
 use std::{io, path::PathBuf};
 
 pub(super) const MAX_ELECTION_MS: u64 = 50_000;
@@ -42,17 +42,20 @@ pub enum ConfigError {
     #[error("flag needs an argument: -{0}")]
     MissingValue(&'static str),
     /// A boolean flag's value does not parse.
-    #[error("invalid boolean value {value:?} for -{flag}: {source}")]
+    #[error("invalid boolean value {value:?} for -{flag}: {source}{}", expected(table::find(.flag)))]
     InvalidBool { flag: &'static str, value: String, source: Box<ValueError> },
     /// Any other flag's value does not parse.
-    #[error("invalid value {value:?} for flag -{flag}: {source}")]
+    #[error("invalid value {value:?} for flag -{flag}: {source}{}", expected(table::find(.flag)))]
     InvalidValue { flag: &'static str, value: String, source: Box<ValueError> },
     /// A positional argument follows the flags.
     #[error("{0:?} is not a valid flag")]
     UnexpectedArgument(String),
 
     /// An environment variable's value does not parse.
-    #[error("invalid value {value:?} for {variable}: {source}")]
+    #[error(
+        "invalid value {value:?} for {variable}: {source}{}",
+        expected(table::accepted().find(|flag| flag.env() == *.variable))
+    )]
     InvalidVariable { variable: String, value: String, source: Box<ValueError> },
     /// This environment variable and its flag are both set.
     #[error("{SHADOWED} environment-variable={0}")]
@@ -144,10 +147,10 @@ pub enum ConfigError {
     #[error("undefined auto-compaction-mode")]
     MissingCompactionMode,
     /// The compaction mode is neither `periodic` nor `revision`.
-    #[error("unknown auto-compaction-mode {0:?}")]
+    #[error("unknown auto-compaction-mode {0:?}; expected periodic or revision")]
     UnknownCompactionMode(String),
     /// The compaction retention is neither an integer nor a duration.
-    #[error("error parsing CompactionRetention: {0}")]
+    #[error("error parsing CompactionRetention: {0}; expected a whole number, or {DURATION}")]
     InvalidCompactionRetention(#[source] DurationError),
     /// The gate `LeaseCheckpointPersist` is enabled without `LeaseCheckpoint`.
     #[error("enabling feature gate LeaseCheckpointPersist requires enabling feature gate LeaseCheckpoint")]
@@ -189,13 +192,13 @@ pub enum ConfigError {
     #[error("--logger=capnslog is removed in v3.5")]
     RemovedLogger,
     /// Any other logger than `zap`.
-    #[error("unknown logger option {0:?}")]
+    #[error("unknown logger option {0:?}; expected zap")]
     UnknownLogger(String),
     /// The log format is neither `json` nor `console`.
     #[error("unknown log format: {0}, supported values json, console")]
     UnknownLogFormat(String),
     /// There is no log level of this name.
-    #[error("unrecognized level: {0:?}")]
+    #[error("unrecognized level: {0:?}; expected debug, info, warn, error, panic or fatal")]
     UnknownLogLevel(String),
     /// `--log-outputs` is empty.
     #[error("open sink \"\": open : no such file or directory")]
@@ -257,4 +260,9 @@ pub enum ConfigError {
          such as to https://0.0.0.0:2379, and ETCD_ADVERTISE_CLIENT_URLS"
     )]
     ContainerTlsWithoutUrl(&'static str),
+}
+
+/// The end of the message about an invalid value of `flag`.
+pub(super) fn expected(flag: Option<&Flag>) -> String {
+    flag.map(|flag| format!("; expected {}. {}", flag.kind.form(), flag.help)).unwrap_or_default()
 }

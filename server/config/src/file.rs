@@ -28,8 +28,9 @@ const MAX_WARNINGS: usize = 200;
 
 /// Loads all settings from the file at `path`. Missing keys get their defaults.
 pub(super) fn load(path: &Path, notices: &mut Vec<Notice>) -> Result<Settings, ConfigError> {
-    let text =
-        std::fs::read(path).map_err(|source| ConfigError::ReadFile { path: path.to_owned(), source })?;
+    let text = oxetcd_gotext::input::Limit::Settings
+        .read_file(path)
+        .map_err(|source| ConfigError::ReadFile { path: path.to_owned(), source })?;
     parse(&text, &path.display().to_string(), notices)
 }
 

@@ -13,8 +13,8 @@ use std::rc::Rc;
 pub(super) enum ConvertError {
     #[error("expected {expected}, found {found}")]
     Mismatch { found: String, expected: &'static str },
-    #[error("invalid value {text:?}: {source}")]
-    Invalid { text: String, source: Box<ValueError> },
+    #[error("invalid value {text:?}: {source}; expected {}", .kind.form())]
+    Invalid { kind: Kind, text: String, source: Box<ValueError> },
     #[error(transparent)]
     Yaml(#[from] YamlError),
 }
@@ -127,8 +127,11 @@ fn expected(flag: &Flag) -> &'static str {
 }
 
 fn parse(kind: Kind, text: &str) -> Result<Value, ConvertError> {
-    Value::parse(kind, text, None)
-        .map_err(|error| ConvertError::Invalid { text: text.to_owned(), source: error.into() })
+    Value::parse(kind, text, None).map_err(|error| ConvertError::Invalid {
+        kind,
+        text: text.to_owned(),
+        source: error.into(),
+    })
 }
 
 fn number(kind: Kind, scalar: &Scalar) -> Option<Value> {

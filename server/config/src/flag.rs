@@ -1,6 +1,8 @@
 //! Flag definitions. Parsing, the environment variable, the file key, the help text and any warning all
 //! derive from one [`Flag`].
 
+use oxetcd_gotext::hint;
+
 /// One flag of the server.
 #[derive(Clone, Copy, Debug)]
 pub struct Flag {
@@ -54,6 +56,22 @@ pub enum Kind {
 }
 
 impl Kind {
+    /// The form of a value, for an error message.
+    pub(super) fn form(self) -> String {
+        let form = match self {
+            Kind::Bool => hint::BOOLEAN,
+            Kind::Int => hint::INTEGER,
+            Kind::Uint => hint::UNSIGNED,
+            Kind::Uint32 => "a whole number from 0 to 4294967295",
+            Kind::Duration => hint::DURATION,
+            Kind::Urls => "URLs of the form http://HOST:PORT, separated by commas",
+            Kind::Text | Kind::Ignored => "a value",
+            Kind::Choice(_) => return format!("one of {}", self.noun()),
+            _ => return self.noun(),
+        };
+        form.to_owned()
+    }
+
     /// The type's name in the reference.
     pub(super) fn noun(self) -> String {
         let noun = match self {

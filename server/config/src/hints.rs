@@ -22,12 +22,7 @@ pub(super) fn line(error: &ConfigError) -> Option<String> {
             let working = table::flags().filter(|flag| flag.kind != Kind::Ignored);
             hint::unknown_flag("etcd", name, working.map(|flag| flag.name))
         }
-        ConfigError::MissingValue(flag)
-        | ConfigError::InvalidBool { flag, .. }
-        | ConfigError::InvalidValue { flag, .. } => expected_value(table::find(flag)?),
-        ConfigError::InvalidVariable { variable, .. } => {
-            expected_value(table::accepted().find(|flag| flag.env() == *variable)?)
-        }
+        ConfigError::MissingValue(flag) => expected_value(table::find(flag)?),
         ConfigError::UnexpectedArgument(word) => unexpected_argument(word),
         ConfigError::ShadowedVariable(variable) => format!("leave the flag out, or run `unset {variable}`"),
         ConfigError::MissingAdvertiseClientUrls => {
@@ -36,11 +31,6 @@ pub(super) fn line(error: &ConfigError) -> Option<String> {
         ConfigError::ListenUrlWithoutIp(_) => {
             "listen on an IP address of this host, and put its name into the advertised URL".to_owned()
         }
-        ConfigError::UnknownLogLevel(_) => {
-            "the levels are debug, info, warn, error, panic and fatal".to_owned()
-        }
-        ConfigError::UnknownCompactionMode(_) => "the modes are periodic and revision".to_owned(),
-        ConfigError::InvalidCompactionRetention(_) => format!("a period is {}", hint::DURATION),
         _ => return None,
     };
     Some(format!("Hint: {text}\n"))
@@ -48,16 +38,7 @@ pub(super) fn line(error: &ConfigError) -> Option<String> {
 
 /// Says what `flag` takes, followed by its help, which names the unit.
 pub(super) fn expected_value(flag: &Flag) -> String {
-    let value = match flag.kind {
-        Kind::Bool => hint::BOOLEAN,
-        Kind::Int => hint::INTEGER,
-        Kind::Uint | Kind::Uint32 => hint::UNSIGNED,
-        Kind::Duration => hint::DURATION,
-        Kind::Urls => "URLs of the form http://HOST:PORT, separated by commas",
-        Kind::Text | Kind::Ignored => "a value",
-        other => &other.noun(),
-    };
-    format!("--{} takes {value}. {}", flag.name, flag.help)
+    format!("--{} takes {}. {}", flag.name, flag.kind.form(), flag.help)
 }
 
 fn unexpected_argument(word: &str) -> String {

@@ -123,7 +123,7 @@ mod tests {
             (
                 "periodic",
                 "foo",
-                Err("error parsing CompactionRetention: time: invalid duration \"foo\"".to_owned()),
+                Err("error parsing CompactionRetention: time: invalid duration \"foo\"; expected a whole number, or a number with a unit, such as 500ms, 5s, 10m or 24h".to_owned()),
             ),
         ];
         for (mode, retention, expected) in cases {

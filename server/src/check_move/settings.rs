@@ -178,9 +178,9 @@ fn check_kind(path: &str) -> Result<(), UsageError> {
         Err(_) if path.parse::<u32>().is_ok() => Some("a process id"),
         Ok(file) if file.is_dir() => Some("a directory"),
         // A pipe can be read only once.
-        Ok(file) if file.is_file() && file.len() <= MAX_FILE_BYTES => {
-            other_kind(&String::from_utf8_lossy(&fs::read(path).unwrap_or_default()))
-        }
+        Ok(file) if file.is_file() && file.len() <= MAX_FILE_BYTES => other_kind(&String::from_utf8_lossy(
+            &oxetcd_gotext::input::Limit::Settings.read_file(path.as_ref()).unwrap_or_default(),
+        )),
         _ => None,
     };
     kind.map_or(Ok(()), |kind| Err(UsageError::OtherFile { path: path.to_owned(), kind }))

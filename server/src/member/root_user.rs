@@ -8,7 +8,7 @@ use oxetcd_api::etcdserverpb::{
 use oxetcd_config::Config;
 use oxetcd_gotext::password::{decode, only_line};
 use oxetcd_node::{Context, Node};
-use std::{fs, io, time::Duration};
+use std::{io, time::Duration};
 
 /// The name of the superuser and of its role.
 const ROOT: &str = "root";
@@ -28,7 +28,7 @@ pub(crate) enum RootPassword {
 pub(crate) fn read_password(config: &Config, warn: impl FnOnce(&str)) -> Result<Option<RootPassword>, Error> {
     let Some(path) = &config.auth.root_password_file else { return Ok(None) };
     let error = |source| Error::RootPassword { path: path.to_owned(), source };
-    let bytes = fs::read(path).map_err(error)?;
+    let bytes = oxetcd_gotext::input::Limit::Settings.read_file(path).map_err(error)?;
     let password = match password_in(&bytes) {
         Ok(password) => password,
         Err(source) if was_accepted(&bytes) => return Ok(Some(RootPassword::Malformed(error(source)))),

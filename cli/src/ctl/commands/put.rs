@@ -46,7 +46,7 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
 /// argument.
 pub(super) fn put_request(
     matches: &Matches,
-    read: impl FnOnce() -> Option<Vec<u8>>,
+    read: impl FnOnce() -> Result<Option<Vec<u8>>, Failure>,
 ) -> Result<PutRequest, Failure> {
     const USAGE: &str = "put command needs 1 argument and input from stdin or 2 arguments";
     let Some(key) = matches.args.first() else { return Err(bad_args(USAGE)) };
@@ -57,7 +57,7 @@ pub(super) fn put_request(
         }
         Some(value) => value.clone(),
         None if ignore_value => Vec::new(),
-        None => read().ok_or_else(|| bad_args(USAGE))?,
+        None => read()?.ok_or_else(|| bad_args(USAGE))?,
     };
     if let Some(extra) = input::extra_arguments("put", &matches.args, 2) {
         return Err(bad_args(extra));

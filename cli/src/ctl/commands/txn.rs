@@ -18,11 +18,14 @@ use oxetcd_api::etcdserverpb::{
     compare::{CompareResult, CompareTarget, TargetUnion},
     request_op::Request,
 };
+use oxetcd_gotext::input::Limit;
 use std::io::{self, BufRead, BufReader, Read};
 
 /// The size of the buffer for standard input, and how much input after the transaction is examined. It
 /// exceeds the standard library's own buffer, which is therefore bypassed and hides no input.
 const BUFFER_BYTES: usize = 64 << 10;
+/// What each word counts against the limit of the input, on top of its text.
+const WORD_BYTES: usize = 192;
 
 static INTERACTIVE: Flag = Flag::switch("interactive", "prompt for each part").short('i');
 
@@ -99,16 +102,26 @@ async fn read_txn(input: &mut impl BufRead, out: &Output, interactive: bool) -> 
         }
     };
     let mut request = TxnRequest::default();
+    let mut held_bytes = 0;
+    let mut next_line = |part| {
+        let line = read_line(input, part)?;
+        let text = line.as_deref().unwrap_or_default();
+        held_bytes += text.len() + WORD_BYTES * text.split(u8::is_ascii_whitespace).count();
+        Limit::Request
+            .check(held_bytes)
+            .map(|()| line)
+            .map_err(|error| invalid(format!("the transaction is {error}")))
+    };
     prompt("compares:");
-    while let Some(line) = read_line(input, "comparisons")? {
+    while let Some(line) = next_line("comparisons")? {
         request.compare.push(parse_comparison(&line)?);
     }
     prompt("success requests (get, put, del):");
-    while let Some(line) = read_line(input, "success requests")? {
+    while let Some(line) = next_line("success requests")? {
         request.success.push(parse_operation(&line).await?);
     }
     prompt("failure requests (get, put, del):");
-    while let Some(line) = read_line(input, "failure requests")? {
+    while let Some(line) = next_line("failure requests")? {
         request.failure.push(parse_operation(&line).await?);
     }
     Ok(request)
@@ -116,8 +129,7 @@ async fn read_txn(input: &mut impl BufRead, out: &Output, interactive: bool) -> 
 
 /// The next line; `None` when it is blank.
 fn read_line(input: &mut impl BufRead, part: &str) -> Result<Option<Vec<u8>>, Failure> {
-    let mut line = Vec::new();
-    input.read_until(b'\n', &mut line).map_err(invalid)?;
+    let mut line = Limit::Request.read_line(input).map_err(invalid)?;
     if line.pop() != Some(b'\n') {
         return Err(invalid(format!("EOF\nHint: the blank line that ends the {part} is missing")));
     }
@@ -191,7 +203,7 @@ async fn parse_operation(line: &[u8]) -> Result<RequestOp, Failure> {
     })?;
     let request = match found.command().name {
         // The rest of standard input is the rest of the transaction: values are not read from it.
-        "put" => Request::RequestPut(put::put_request(&matches, || None)?),
+        "put" => Request::RequestPut(put::put_request(&matches, || Ok(None))?),
         "get" => Request::RequestRange(get::range_request(&matches)?),
         "del" => Request::RequestDeleteRange(del::delete_request(&matches).await?),
         _ => return Err(wrong()),

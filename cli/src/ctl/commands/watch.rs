@@ -19,7 +19,7 @@ use futures::FutureExt as _;
 use oxetcd_api::mvccpb::{Event, event::EventType};
 use oxetcd_client::{Watch, WatchUpdate};
 use std::{
-    io::{self, BufRead as _},
+    io::{self},
     os::unix::ffi::OsStringExt as _,
     rc::Rc,
 };
@@ -102,12 +102,9 @@ fn read_lines() -> mpsc::Receiver<Result<Vec<u8>, InputError>> {
     std::thread::spawn(move || {
         let mut input = io::stdin().lock();
         loop {
-            let mut line = Vec::new();
-            let line = match input.read_until(b'\n', &mut line) {
-                Err(error) => Err(InputError::Read(error)),
-                Ok(_) if line.pop() != Some(b'\n') => Err(InputError::Eof),
-                Ok(_) => Ok(line),
-            };
+            let line = oxetcd_gotext::input::Limit::Settings.read_line(&mut input).map_err(InputError::Read);
+            let line = line
+                .and_then(|mut line| line.pop_if(|end| *end == b'\n').map(|_| line).ok_or(InputError::Eof));
             let last = line.is_err();
             if sender.blocking_send(line).is_err() || last {
                 return;

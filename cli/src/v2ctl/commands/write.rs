@@ -96,7 +96,8 @@ async fn write_directory(invocation: &mut Invocation, exists: Exists) -> Result<
 
 /// The second argument, or else standard input.
 fn value(invocation: &Invocation) -> Result<String, Failure> {
-    let bytes = invocation.matches.args.get(1).cloned().or_else(input::read_value);
+    let bytes =
+        invocation.matches.args.get(1).map_or_else(input::read_value, |value| Ok(Some(value.clone())))?;
     String::from_utf8(bytes.ok_or_else(|| failed(exit::BAD_ARGS, "value required"))?).map_err(|_| {
         failed(
             exit::BAD_ARGS,

@@ -93,7 +93,9 @@ impl Identities {
 
 /// The words of a file outside `#` comments, each with its line and path for error messages.
 fn read_keys(path: &Path) -> Result<Vec<(String, String)>, Error> {
-    let bytes = std::fs::read(path).map_err(|source| Error::File { path: path.to_owned(), source })?;
+    let bytes = oxetcd_gotext::input::Limit::Settings
+        .read_file(path)
+        .map_err(|source| Error::File { path: path.to_owned(), source })?;
     // Keys are ASCII, so UTF-16, as PowerShell writes it, needs only its zero bytes removed.
     let bytes = bytes.strip_prefix(b"\xff\xfe").or(bytes.strip_prefix(b"\xfe\xff")).unwrap_or(&bytes);
     let text = String::from_utf8_lossy(bytes).replace(['\0', '\u{feff}', '\u{200b}', '\u{1a}'], "");

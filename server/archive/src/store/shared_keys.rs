@@ -2,8 +2,9 @@
 
 use super::{s3::S3Error, settings::variable};
 use object_store::aws::AmazonS3ConfigKey::{self, AccessKeyId, SecretAccessKey, Token};
+use oxetcd_gotext::input::Limit;
 use std::{
-    env, fs,
+    env,
     path::{Path, PathBuf},
     sync::{
         Arc,
@@ -41,7 +42,7 @@ impl SharedKeys {
         let config = variable("AWS_CONFIG_FILE").map(PathBuf::from).or(in_home("config"));
         let mut found = Vec::new();
         for file in credentials.iter().cloned().chain(config) {
-            if let Err(source) = fs::File::open(&file)
+            if let Err(source) = Limit::Settings.read_file(&file)
                 && file.is_file()
             {
                 return Err(S3Error::Unreadable { file, source });
@@ -89,7 +90,7 @@ impl SharedKeys {
 
 /// The text of a file; empty if it cannot be read.
 fn text_of(path: &Path) -> String {
-    String::from_utf8_lossy(&fs::read(path).unwrap_or_default()).into_owned()
+    String::from_utf8_lossy(&Limit::Settings.read_file(path).unwrap_or_default()).into_owned()
 }
 
 /// The settings of a profile in either of AWS's files, with their names in lower case.
@@ -133,7 +134,7 @@ mod tests {
         let file = dir.path().join("credentials");
         let old = "[p]\naws_access_key_id=a\naws_secret_access_key=b";
         let missing = SharedKeys::read(file.clone(), "p".into());
-        fs::write(&file, old).unwrap();
+        std::fs::write(&file, old).unwrap();
         assert!(missing.are_outdated());
         let keys = SharedKeys::read(file.clone(), "p".into());
         for (text, expected) in [
@@ -143,7 +144,7 @@ mod tests {
             (&old.replace("=b", "="), false),
             (&old.replace("=b", "=d"), true),
         ] {
-            fs::write(&file, text).unwrap();
+            std::fs::write(&file, text).unwrap();
             assert_eq!(keys.are_outdated(), expected, "{text}");
         }
     }

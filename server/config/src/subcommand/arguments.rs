@@ -26,10 +26,10 @@ pub(super) enum UsageError {
 }
 
 impl UsageError {
-    /// The `Error:` line, with a hint if a person reads it.
+    /// The `Error:` line, with a hint if a person reads it, or if a value has the wrong form.
     pub(super) fn report(&self, command: &Subcommand) -> String {
         let advice = match self {
-            _ if !hint::is_enabled() => None,
+            _ if !hint::is_enabled() && !matches!(self, UsageError::InvalidValue { .. }) => None,
             UsageError::UnknownFlag(typed)
             | UsageError::UnknownShorthand(typed)
             | UsageError::UnknownCommand { argument: typed, .. } => {

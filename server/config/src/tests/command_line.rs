@@ -89,7 +89,11 @@ fn usage_errors_exit_with_code_2_and_go_s_messages() {
     for (arg, expected) in cases {
         let exit = load(&[arg], &[]).expect_err(arg);
         assert_eq!((exit.code, exit.stdout.as_str()), (2, ""), "{arg}");
-        assert_eq!(exit.stderr.lines().next(), Some(expected), "{arg}");
+        // An invalid value's message goes on with the expected form.
+        let line = exit.stderr.lines().next().unwrap_or_default();
+        let form = line.split_once("; expected ");
+        assert_eq!(form.map_or(line, |it| it.0), expected, "{arg}");
+        assert_eq!(form.is_some(), line.starts_with("invalid") && !arg.ends_with("not-yet"), "{arg}");
         assert!(exit.stderr.contains("\nUsage:\n"), "{arg}");
     }
 }
@@ -149,7 +153,8 @@ fn subcommand_errors_have_etcd_s_messages() {
         (&["gateway", "start", "--nope"][..], "Error: unknown flag: --nope\n"),
         (
             &["grpc-proxy", "start", "--resolver-ttl", "x"],
-            "Error: invalid argument \"x\" for \"--resolver-ttl\" flag: strconv.ParseInt: parsing \"x\": invalid syntax\n",
+            "Error: invalid argument \"x\" for \"--resolver-ttl\" flag: strconv.ParseInt: parsing \"x\": invalid syntax\n\
+             Hint: --resolver-ttl takes a whole number without a unit. TTL of that registration, in seconds.\n",
         ),
         (&["grpc-proxy", "start", "--key"], "Error: flag needs an argument: --key\n"),
         (&["grpc-proxy", "start", "-k"], "Error: unknown shorthand flag: 'k' in -k\n"),

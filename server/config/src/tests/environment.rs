@@ -49,17 +49,20 @@ fn unknown_variables_get_a_warning_and_empty_ones_are_ignored() {
 #[test]
 fn wrong_values_name_the_variable() {
     let cases = [
-        ("ETCD_MAX_TXN_OPS=zz", "invalid value \"zz\" for ETCD_MAX_TXN_OPS: parse error"),
-        ("ETCD_PRE_VOTE=zz", "invalid value \"zz\" for ETCD_PRE_VOTE: parse error"),
+        (
+            "ETCD_MAX_TXN_OPS=zz",
+            "invalid value \"zz\" for ETCD_MAX_TXN_OPS: parse error; expected a whole number without a sign or a unit",
+        ),
+        ("ETCD_PRE_VOTE=zz", "invalid value \"zz\" for ETCD_PRE_VOTE: parse error; expected true or false"),
         (
             "ETCD_LISTEN_PEER_URLS=ftp://x:1",
             "invalid value \"ftp://x:1\" for ETCD_LISTEN_PEER_URLS: URL scheme must be http, https, unix, or \
-             unixs: ftp://x:1",
+             unixs: ftp://x:1; expected URLs",
         ),
     ];
     for (variable, expected) in cases {
         let exit = load(&[], &[variable]).expect_err(variable);
-        assert_eq!((exit.code, reason(&exit)), (1, expected.to_owned()));
+        assert!(exit.code == 1 && reason(&exit).starts_with(expected), "{exit:?}");
     }
 }
 

@@ -122,13 +122,17 @@ fn errors_name_file_line_and_key() {
         ("name: a\nlog-outputs: stderr\n", ":2: log-outputs: expected a list, found \"stderr\""),
         (
             "listen-peer-urls: http://x\n",
-            ":1: listen-peer-urls: invalid value \"http://x\": URL address does not have the form \"host:port\": http://x",
+            ":1: listen-peer-urls: invalid value \"http://x\": URL address does not have the form \"host:port\": http://x; \
+             expected URLs of the form http://HOST:PORT, separated by commas",
         ),
         (
             "feature-gates: Foo=true\n",
-            ":1: feature-gates: invalid value \"Foo=true\": unrecognized feature gate: Foo",
+            ":1: feature-gates: invalid value \"Foo=true\": unrecognized feature gate: Foo; expected `Name=true,...`",
         ),
-        ("initial-cluster-state: foo\n", ":1: initial-cluster-state: invalid value \"foo\": invalid value"),
+        (
+            "initial-cluster-state: foo\n",
+            ":1: initial-cluster-state: invalid value \"foo\": invalid value; expected one of new, existing",
+        ),
     ];
     for (text, expected) in cases {
         let exit = load_file(text).expect_err(text);

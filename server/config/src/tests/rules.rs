@@ -123,11 +123,14 @@ fn invalid_addresses_and_timeouts_get_etcd_s_errors() {
             "--initial-advertise-peer-urls \"http://:2380\" must be \"host:port\" (unexpected empty host \
              (http://:2380))",
         ),
-        (&["--auto-compaction-mode=foo"], "unknown auto-compaction-mode \"foo\""),
+        (
+            &["--auto-compaction-mode=foo"],
+            "unknown auto-compaction-mode \"foo\"; expected periodic or revision",
+        ),
         (&["--auto-compaction-mode=", "--auto-compaction-retention=1"], "undefined auto-compaction-mode"),
         (
             &["--auto-compaction-retention=foo"],
-            "error parsing CompactionRetention: time: invalid duration \"foo\"",
+            "error parsing CompactionRetention: time: invalid duration \"foo\"; expected a whole number, or a number with a unit, such as 500ms, 5s, 10m or 24h",
         ),
         (&["--compact-hash-check-time=0s"], "--compact-hash-check-time must be >0 (set to 0s)"),
     ]);
@@ -156,10 +159,13 @@ fn conflicting_features_get_etcd_s_errors() {
             "cipher suites cannot be configured when only TLS1.3 is enabled",
         ),
         (&["--logger=capnslog"], "--logger=capnslog is removed in v3.5"),
-        (&["--logger=foo"], "unknown logger option \"foo\""),
+        (&["--logger=foo"], "unknown logger option \"foo\"; expected zap"),
         (&["--log-format=foo"], "unknown log format: foo, supported values json, console"),
         (&["--log-outputs=default,stderr"], "multi logoutput for \"default\" is not supported yet"),
-        (&["--log-level=foo"], "unrecognized level: \"foo\""),
+        (
+            &["--log-level=foo"],
+            "unrecognized level: \"foo\"; expected debug, info, warn, error, panic or fatal",
+        ),
         (
             &["--enable-log-rotation"],
             "--log-outputs requires a single file path when --log-rotate-config-json is defined",
@@ -263,12 +269,14 @@ fn the_initial_members_are_validated_for_a_new_cluster() {
         (
             &["--initial-cluster=default=http://x"],
             Err(
-                "error setting up initial cluster: URL address does not have the form \"host:port\": http://x",
+                "error setting up initial cluster: URL address does not have the form \"host:port\": http://x; \
+                 expected NAME=URL pairs, separated by commas",
             ),
         ),
         (
             &["--initial-cluster=default"],
-            Err("error setting up initial cluster: URL scheme must be http, https, unix, or unixs: "),
+            Err("error setting up initial cluster: URL scheme must be http, https, unix, or unixs: ; \
+                 expected NAME=URL pairs, separated by commas"),
         ),
     ];
     for (args, expected) in cases {

@@ -51,8 +51,11 @@ enum ReloadError {
 type Files = (Option<Vec<u8>>, Option<Vec<u8>>);
 
 fn read(path: Option<&Path>) -> Result<Option<Vec<u8>>, KeyFileError> {
-    let read =
-        |path: &Path| std::fs::read(path).map_err(|source| KeyFileError { path: path.to_owned(), source });
+    let read = |path: &Path| {
+        oxetcd_gotext::input::Limit::Settings
+            .read_file(path)
+            .map_err(|source| KeyFileError { path: path.to_owned(), source })
+    };
     path.map(read).transpose()
 }
 

@@ -24,7 +24,9 @@ pub enum FatalError {
     #[error(transparent)]
     Tls(#[from] oxetcd_tls::TlsError),
     /// `--auth-token` is malformed.
-    #[error("auth: invalid auth options")]
+    #[error(
+        "auth: invalid auth options; expected simple, or a list such as jwt,sign-method=RS256,priv-key=FILE"
+    )]
     TokenOptions,
     /// The JWT keys are unusable.
     #[error(transparent)]

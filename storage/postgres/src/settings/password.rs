@@ -96,7 +96,9 @@ impl SecretFile {
 
 /// Decodes a file by its byte order mark, or as UTF-8 without one.
 fn read_text(path: &Path) -> Result<String, SettingsError> {
-    let bytes = fs::read(path).map_err(|source| SettingsError::ReadPassword { path: path.into(), source })?;
+    let bytes = oxetcd_gotext::input::Limit::Settings
+        .read_file(path)
+        .map_err(|source| SettingsError::ReadPassword { path: path.into(), source })?;
     decode(&bytes).ok_or_else(|| SettingsError::MalformedPassword { path: path.into() })
 }
 

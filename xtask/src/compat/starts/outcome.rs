@@ -108,7 +108,9 @@ impl Outcome {
         match (self, ours) {
             (Outcome::Refused { code, words }, Outcome::Refused { code: our_code, words: our_words }) => {
                 compare("code", code, our_code);
-                compare("words", words, our_words);
+                // Ours goes on to say which form a value should have.
+                let ours = our_words.split("; expected ").next().filter(|start| start == words);
+                compare("words", words, &ours.unwrap_or(our_words));
             }
             (
                 Outcome::Serves { settings, variables, files, answers },
