@@ -169,7 +169,8 @@ impl Loader {
         let arena = &self.arena;
         let key = |loaded: &Loaded| &arena[loaded.key_at..loaded.key_at + loaded.key_len];
         let order = |loaded: &Loaded| (loaded.entry.main, loaded.entry.sub);
-        self.group.sort_unstable_by(|a, b| {
+        // The stable sort only merges the segments of an index cache, each of which is sorted already.
+        self.group.sort_by(|a, b| {
             let keys = a.head.cmp(&b.head).then_with(|| key(a).cmp(key(b)));
             keys.then_with(|| order(a).cmp(&order(b)))
         });

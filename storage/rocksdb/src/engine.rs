@@ -9,7 +9,7 @@ use crate::{
     checkpoint::RocksCheckpoint,
     error::{NAME, engine},
     files::{self, Dir},
-    open,
+    lookup, open,
     shared::{Shared, full_key},
     size::{self, Pinned},
     space::Space,
@@ -21,10 +21,7 @@ use oxetcd_storage::{
     internal::{Resumable, SyncedMark},
 };
 use parking_lot::Mutex;
-use rocksdb::{
-    BottommostLevelCompaction, CompactOptions, DEFAULT_COLUMN_FAMILY_NAME, ReadOptions,
-    WaitForCompactOptions, WriteBatch, WriteOptions,
-};
+use rocksdb::{BottommostLevelCompaction, CompactOptions, WaitForCompactOptions, WriteBatch, WriteOptions};
 use std::{
     collections::BTreeMap,
     ops::ControlFlow,
@@ -38,8 +35,8 @@ use std::{
 /// Key of the total size of all keys and values. RocksDB's estimate counts deleted records until it compacts
 /// them.
 const LIVE: &[u8] = b"\xfflive";
-/// Keys per multi-get: few enough to stop early, enough to read their blocks together.
-const LOOKUP_KEYS: usize = 64;
+/// An upper bound on what a write batch stores with a change, besides its key and value.
+const CHANGE_BYTES: usize = 16;
 
 /// The RocksDB engine over one directory.
 pub struct RocksDb {
@@ -114,7 +111,10 @@ impl RocksDb {
     fn encode(&self, batch: &Batch) -> Result<(WriteBatch, u64)> {
         let last: BTreeMap<_, _> =
             batch.ops().iter().map(|op| (full_key(op.table, &op.key), &op.value)).collect();
-        let mut changes = WriteBatch::default();
+        // A batch that grows is copied, into fresh pages each time. The spare room is for our own two records.
+        let bytes =
+            last.iter().map(|(key, value)| key.len() + value.as_ref().map_or(0, Bytes::len) + CHANGE_BYTES);
+        let mut changes = WriteBatch::with_capacity_bytes(bytes.sum::<usize>() + 256);
         let mut live_bytes = self.live_bytes.load(Ordering::Relaxed);
         let has_checkpoint = size::has_checkpoint(&self.shared);
         for (key, value) in last {
@@ -185,24 +185,7 @@ impl Engine for RocksDb {
     }
 
     fn get_many(&self, table: Table, keys: &[&[u8]], visit: &mut VisitFound<'_>) -> Result<()> {
-        let db = &self.shared.db;
-        let family =
-            db.cf_handle(DEFAULT_COLUMN_FAMILY_NAME).ok_or_else(|| engine("has no default column family"))?;
-        let snapshot = db.snapshot();
-        let mut options = ReadOptions::default();
-        options.set_snapshot(&snapshot);
-        let mut at = 0;
-        for keys in keys.chunks(LOOKUP_KEYS) {
-            let keys: Vec<_> = keys.iter().map(|key| full_key(table, key)).collect();
-            for found in db.batched_multi_get_cf_opt(family, &keys, false, &options) {
-                let found = found.map_err(|error| self.shared.failed(error))?;
-                if visit(at, found.as_deref()).is_break() {
-                    return Ok(());
-                }
-                at += 1;
-            }
-        }
-        Ok(())
+        lookup::get_many(&self.shared, table, keys, visit)
     }
 
     fn scan(&self, table: Table, from: &[u8], to: Option<&[u8]>, visit: &mut Visit<'_>) -> Result<()> {

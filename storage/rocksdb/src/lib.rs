@@ -9,6 +9,8 @@ mod error;
 #[cfg(feature = "engine")]
 mod files;
 #[cfg(feature = "engine")]
+mod lookup;
+#[cfg(feature = "engine")]
 mod malloc;
 #[cfg(feature = "engine")]
 mod open;

@@ -64,13 +64,13 @@ fn settings(path: &Path, options: &Options) -> Result<(rocksdb::Options, [Column
 /// Keeps the compactions of level 0 short, because RocksDB stalls writes when 20 files wait for one.
 ///
 /// Each commit changes the first table and the last, so each flushed file overlaps all others, and its
-/// compaction rewrites the whole base level. That level must therefore stay small. Level sizes remain
+/// compaction rewrites the whole base level. That level must therefore be nearly empty: RocksDB leaves as much in it as its limit allows. Level sizes remain
 /// dynamic: with fixed ones, deletions would not reach the last level of an existing database.
 fn with_short_compactions(
     mut config: rocksdb::Options,
     options: &Options,
 ) -> std::result::Result<rocksdb::Options, rocksdb::Error> {
-    config.set_max_bytes_for_level_base(4 * options.write_buffer_bytes as u64);
+    config.set_max_bytes_for_level_base(options.write_buffer_bytes as u64 / 4);
     // The further level 0 is above this number, the longer it takes precedence over emptying the base level.
     config.set_level_zero_file_num_compaction_trigger(8);
     // Each output file holds one table. A file of new revisions then overlaps none below it, and moves down
