@@ -41,6 +41,8 @@ pub(crate) struct Peer {
     pub(crate) sending_snapshot: AtomicBool,
     /// Consecutive failed snapshot transfers.
     pub(crate) snapshots_lost: AtomicU32,
+    /// No transfer begins before this time.
+    pub(crate) next_snapshot_at: parking_lot::Mutex<std::time::Instant>,
 }
 
 impl Peer {
@@ -69,6 +71,7 @@ impl Peer {
             posts,
             sending_snapshot: AtomicBool::new(false),
             snapshots_lost: AtomicU32::new(0),
+            next_snapshot_at: std::time::Instant::now().into(),
         }
     }
 

@@ -101,7 +101,7 @@ impl Http {
     async fn monitoring_route(&self, request: &Request<Drained>) -> Option<Text> {
         let path = request.uri().path();
         let query = request.uri().query().unwrap_or("");
-        let get = request.method() == Method::GET;
+        let get = matches!(*request.method(), Method::GET | Method::HEAD);
         match path {
             "/health" if get => Some(health::health(&self.member, query).await),
             "/health" => Some(Text::method_not_allowed("GET")),
@@ -138,7 +138,7 @@ impl Http {
 
     /// Serves the routes that only the client listener has.
     async fn client_route(&self, request: &Request<Drained>) -> Text {
-        let get = request.method() == Method::GET;
+        let get = matches!(*request.method(), Method::GET | Method::HEAD);
         match request.uri().path() {
             "/version" | "/debug/vars" if !get => Text::method_not_allowed("GET"),
             "/version" => version(&self.member),

@@ -24,6 +24,7 @@ const JSON: &str = "application/json";
 pub(crate) async fn answer(member: &Node, request: Request<Drained>) -> Text {
     let get = request.method() == Method::GET;
     match request.uri().path() {
+        "/version" if request.method() == Method::HEAD => version(member),
         "/version" | "/members" | "/members/hashkv" | "/downgrade/enabled" if !get => {
             Text::method_not_allowed("GET")
         }

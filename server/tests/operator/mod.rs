@@ -10,6 +10,7 @@ mod build_info;
 mod cold_reads;
 mod compaction;
 mod coordination;
+mod costs;
 mod dashboards;
 mod decode;
 mod discovery;

@@ -13,7 +13,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 
 /// A gateway or a gRPC proxy.
 pub(crate) struct Between {
-    process: Process,
+    pub(crate) process: Process,
     pub(crate) address: String,
 }
 

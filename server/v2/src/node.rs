@@ -77,7 +77,8 @@ impl Node {
 
     /// Its children, if `open`; the hidden ones only with `hidden`.
     fn listed_children(&self, open: bool, hidden: bool) -> impl Iterator<Item = (&String, &Node)> {
-        self.each().filter(move |(name, _)| open && (hidden || !name.starts_with('_')))
+        let children = self.children().filter(|_| open).into_iter().flatten();
+        children.filter(move |(name, _)| hidden || !name.starts_with('_'))
     }
 
     /// The client's view of this node at `path`, without children.

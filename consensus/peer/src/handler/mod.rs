@@ -211,7 +211,7 @@ where
     let observer = registry.observer(from);
     let receiving = Receiving { observer, begun: Instant::now(), is_complete: false };
     receiving.observer.snapshot_receiving();
-    let received = snapshot::receive(request.into_body(), |message| accept(registry, message)).await;
+    let received = snapshot::receive(request, |message| accept(registry, message)).await;
     let taken = match received {
         // Spawned, so that a complete snapshot is saved even if the sender disconnects.
         Ok(received) => {

@@ -13,3 +13,6 @@ use std::time::Duration;
 
 /// A transfer is aborted after this long without progress.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
+/// Announces the length of the database, so that a receiver without room refuses it before its disk fills.
+/// etcd neither sends nor reads it.
+const LENGTH_HEADER: &str = "x-oxetcd-database-bytes";

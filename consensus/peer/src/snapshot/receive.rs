@@ -1,12 +1,12 @@
 //! Receives a database into a temporary file, which is renamed once it is complete and durable.
 
-use super::STALL_TIMEOUT;
+use super::{LENGTH_HEADER, STALL_TIMEOUT};
 use crate::{
     codec::{CodecError, MessageDecoder, SNAPSHOT_MESSAGE_LIMIT_BYTES},
     headers::Rejection,
 };
 use bytes::{Bytes, BytesMut};
-use http::StatusCode;
+use http::{Request, StatusCode};
 use http_body::Body;
 use http_body_util::BodyExt;
 use oxetcd_consensus::raftpb::{Message, MessageType};
@@ -48,6 +48,10 @@ pub(crate) enum ReceiveError {
     Rejected(#[from] Rejection),
     #[error("failed to save KV snapshot ({0})")]
     Save(#[source] io::Error),
+    #[error(
+        "failed to save KV snapshot (no space left on device: it takes {needed_bytes} bytes, and {free_bytes} are free)"
+    )]
+    NoRoom { needed_bytes: u64, free_bytes: u64 },
     #[error("the member is stopping")]
     Stopping,
 }
@@ -55,7 +59,9 @@ pub(crate) enum ReceiveError {
 impl ReceiveError {
     pub(crate) fn status(&self) -> StatusCode {
         match self {
-            ReceiveError::Save(_) | ReceiveError::Stopping => StatusCode::INTERNAL_SERVER_ERROR,
+            ReceiveError::Save(_) | ReceiveError::NoRoom { .. } | ReceiveError::Stopping => {
+                StatusCode::INTERNAL_SERVER_ERROR
+            }
             _ => StatusCode::BAD_REQUEST,
         }
     }
@@ -83,19 +89,25 @@ pub(crate) struct Saved {
 
 /// Reads the message, and writes the database to a temporary file beside the path that `accept` returns.
 pub(crate) async fn receive<B>(
-    body: B,
+    request: Request<B>,
     accept: impl FnOnce(&Message) -> Result<PathBuf, ReceiveError>,
 ) -> Result<Received, ReceiveError>
 where
     B: Body<Data = Bytes> + Unpin,
     B::Error: fmt::Display,
 {
-    let mut input = Input { body };
+    let announced = request.headers().get(LENGTH_HEADER).and_then(|value| value.to_str().ok()?.parse().ok());
+    let mut input = Input { body: request.into_body() };
     let (message, rest) = read_message(&mut input).await?;
     if message.r#type() != MessageType::MsgSnap {
         return Err(ReceiveError::WrongType);
     }
     let path = accept(&message)?;
+    if let Some((needed_bytes, free_bytes)) = announced.zip(path.parent().and_then(oxetcd_space::free_bytes))
+        && needed_bytes > free_bytes
+    {
+        return Err(ReceiveError::NoRoom { needed_bytes, free_bytes });
+    }
     write(&mut input, rest, message, path).await.map_err(ReceiveError::Save)
 }
 

@@ -4,7 +4,7 @@
 //! space. So every wait during a transfer has a time limit, and everything that holds the chunks is dropped
 //! when the transfer ends.
 
-use super::STALL_TIMEOUT;
+use super::{LENGTH_HEADER, STALL_TIMEOUT};
 use crate::{
     client::{self, Connection},
     codec::{SNAPSHOT_MESSAGE_LIMIT_BYTES, encode_message},
@@ -34,9 +34,14 @@ use tokio::time::sleep;
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 /// The receiver's assumed minimum sync throughput.
 const SYNC_BYTES_PER_SECOND: u64 = 20 << 20;
+/// The pause after a failed transfer starts at the first value, and doubles up to the second.
+const PAUSE_MIN: Duration = Duration::from_millis(100);
+const PAUSE_MAX: Duration = Duration::from_secs(30);
 
 /// Sends the database that belongs to `message`. Returns whether it arrived.
 pub(crate) async fn send(peer: &Peer, message: Message) -> bool {
+    let not_before = *peer.next_snapshot_at.lock();
+    peer.stopped.run_until_cancelled(tokio::time::sleep_until(not_before.into())).await;
     let begun = Instant::now();
     let index =
         message.snapshot.as_ref().and_then(|snapshot| snapshot.metadata.as_ref()).map(|it| it.index());
@@ -58,11 +63,18 @@ pub(crate) async fn send(peer: &Peer, message: Message) -> bool {
             let urls = peer.describe_urls();
             tracing::warn!(peer = %Id(peer.id), urls, index, error = %error, "failed to send a snapshot");
             peer.failed("snapshot", &error);
-            peer.snapshots_lost.fetch_add(1, Ordering::Relaxed);
+            let earlier_failures = peer.snapshots_lost.fetch_add(1, Ordering::Relaxed);
+            *peer.next_snapshot_at.lock() = Instant::now() + pause(earlier_failures);
             peer.lost();
             false
         }
     }
+}
+
+/// How long to wait after a failed transfer. Raft would ask for the next one at its next heartbeat, and a
+/// follower that cannot take the database would draw it without end.
+fn pause(earlier_failures: u32) -> Duration {
+    (PAUSE_MIN * (1 << earlier_failures.min(10))).min(PAUSE_MAX)
 }
 
 async fn transfer(peer: &Peer, mut message: Message) -> Result<u64, PeerError> {
@@ -79,9 +91,11 @@ async fn transfer(peer: &Peer, mut message: Message) -> Result<u64, PeerError> {
     let moved = Arc::new(AtomicU64::new(0));
     let mut connection = Connection::dial(peer).await?;
     let url = connection.url.clone();
+    let length_bytes = opened.length_bytes;
     let (body, total_bytes) = body(&message, opened, moved.clone());
     let content_type = Some("application/octet-stream");
-    let request = client::request(&peer.common, Method::POST, "/raft/snapshot", content_type, body);
+    let mut request = client::request(&peer.common, Method::POST, "/raft/snapshot", content_type, body);
+    request.headers_mut().insert(LENGTH_HEADER, length_bytes.into());
     let answered = tokio::select! {
         answered = connection.send(request) => answered.map_err(PeerError::from),
         () = stalled(&moved, total_bytes, response_timeout(peer, total_bytes)) => Err(PeerError::Timeout),

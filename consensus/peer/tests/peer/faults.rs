@@ -385,6 +385,26 @@ async fn lost_snapshot_transfer_times_out() {
 }
 
 #[tokio::test]
+async fn failed_snapshot_transfers_are_spaced_out() {
+    let mut a = Member::start(0xa).await;
+    let b = Member::start(0xb).await;
+    a.knows(&b);
+    b.knows(&a);
+    a.is_active(b.id).await;
+    let began = std::time::Instant::now();
+    for _ in 0..5 {
+        *a.host.database.lock() = vec![Err(())];
+        a.peers.send(vec![snapshot(a.id, b.id, 9)]);
+        let sent = a.told(|told| match told {
+            Told::SnapshotSent(_, arrived) => Some(arrived),
+            _ => None,
+        });
+        assert!(!sent.await);
+    }
+    assert!(began.elapsed() >= Duration::from_millis(100 + 200 + 400 + 800));
+}
+
+#[tokio::test]
 async fn queued_proposals_are_returned_when_peer_is_removed() {
     let mut a = Member::start(0xa).await;
     // This listener never responds.

@@ -43,7 +43,7 @@ async function overview(defragmenting) {
     Keys: number(metrics.keys),
     "In use": isNearlyFull(status) ? badge(size(status.dbSizeInUse), "bad") : size(status.dbSizeInUse),
     "On disk": size(status.dbSize),
-    Quota: size(status.dbSizeQuota),
+    Quota: Number(status.dbSizeQuota) < 0 ? "none" : size(status.dbSizeQuota),
     ...(metrics.archiveAge >= 0 && {
       Archive: metrics.archiveAge ? `${number(Math.ceil(metrics.archiveAge))} s behind` : "up to date",
     }),

@@ -3,6 +3,7 @@
 mod options;
 pub(crate) mod passwords;
 mod revocations;
+mod subscribers;
 mod tokens;
 
 use crate::FatalError;
@@ -19,8 +20,8 @@ use std::{
     sync::atomic::{AtomicU64, Ordering},
     time::Duration,
 };
+use subscribers::Subscribers;
 use tokens::Tokens;
-use tokio::sync::watch;
 
 /// The alphabet of simple tokens.
 const LETTERS: &[u8] = b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
@@ -38,7 +39,7 @@ pub(crate) struct Logins {
     certificates: bool,
     /// The auth revision up to which tokens have been invalidated.
     revision: AtomicU64,
-    changes: watch::Sender<u64>,
+    subscribers: Subscribers,
 }
 
 impl Logins {
@@ -55,7 +56,7 @@ impl Logins {
             passwords: Passwords::new(cost),
             certificates: config.security.client.options.client_cert_auth,
             revision: AtomicU64::new(0),
-            changes: watch::Sender::new(0),
+            subscribers: Subscribers::default(),
         })
     }
 
@@ -124,7 +125,7 @@ impl Logins {
             (AuthChange::Disabled, None) => self.revocations.lock().revoke_all(revision),
             _ => {}
         }
-        self.announce(revision);
+        self.revision.store(revision, Ordering::Release);
     }
 
     /// Publishes the revision of the auth store, after it was changed or replaced.
@@ -137,17 +138,12 @@ impl Logins {
                 _ => self.revocations.lock().revoke_all(revision),
             }
         }
-        self.announce(revision);
-    }
-
-    fn announce(&self, revision: u64) {
         self.revision.store(revision, Ordering::Release);
-        self.changes.send_replace(revision);
     }
 
-    /// Subscribes to the auth revision, which changes whenever permissions do.
-    pub(crate) fn changes(&self) -> watch::Receiver<u64> {
-        self.changes.subscribe()
+    /// The watch streams that wait for changes of their users.
+    pub(crate) fn subscribers(&self) -> &Subscribers {
+        &self.subscribers
     }
 
     /// Reloads changed JWT keys and drops expired tokens. May block on disk I/O.

@@ -27,8 +27,8 @@ use oxetcd_mvcc::internal::HashPair;
 use std::{io, sync::Arc, time::Instant};
 use tokio::sync::Semaphore;
 
-/// The quota that etcd reports when none is set.
-const DEFAULT_QUOTA_BYTES: i64 = 2 << 30;
+/// The quota in the status of a member that has none.
+const NO_QUOTA: i64 = -1;
 /// Limits the threads that health checks can leave blocked on a hung disk.
 static HEALTH_READS: Semaphore = Semaphore::const_new(4);
 /// The same for checks of the files. They have their own limit, so that they never delay a liveness check.
@@ -81,7 +81,7 @@ impl Maintenance<'_> {
             errors: no_leader.into_iter().chain(self.alarms().iter().map(alarm_text)).collect(),
             is_learner: self.cluster.is_learner(),
             storage_version: self.storage_version()?.unwrap_or_default(),
-            db_size_quota: self.log.limits().quota_bytes.map_or(DEFAULT_QUOTA_BYTES, |quota| quota as i64),
+            db_size_quota: self.log.limits().quota_bytes.map_or(NO_QUOTA, |quota| quota as i64),
             downgrade_info: Some(DowngradeInfo { enabled, target_version }),
         })
     }

@@ -16,6 +16,7 @@
 use super::{DecidedChange, Entry, Payload};
 use crate::FatalError;
 use bytes::Bytes;
+use oxetcd_auth::AuthStore;
 use oxetcd_machine::{
     ApplyBatch, ApplyError, AuthChange, Effects, Kind, Machine, Outcome, Response, meta::Applied,
 };
@@ -46,8 +47,8 @@ pub trait ApplyHost {
     /// Runs a compaction in the background.
     fn compact(&self, machine: &Arc<Machine>, compaction: Compaction);
 
-    /// Updates the tokens for the new auth `revision`. Without a `change`, any user may have changed.
-    fn update_logins(&self, change: Option<AuthChange>, revision: u64);
+    /// Updates the tokens and the watch streams for the new `auth`. Without a `change`, any user may have changed.
+    fn update_logins(&self, change: Option<AuthChange>, auth: &AuthStore);
 
     /// Answers the proposers of membership changes, by their proposals' ids.
     fn respond_to_changes(&self, outcomes: Vec<(u64, Outcome)>);
@@ -133,7 +134,7 @@ pub fn batch<O: BatchObserver>(
             host.compact(machine, compaction);
         }
         if effects.auth.is_some() {
-            host.update_logins(effects.auth, machine.auth().revision());
+            host.update_logins(effects.auth, machine.auth());
         }
         // An entry without a request, such as a new leader's first entry, has id 0 and no proposer.
         if id != 0 {
@@ -208,7 +209,7 @@ pub fn publish_snapshot(
     }
     // The tokens are updated before reads are released, because a read checks its token against the auth
     // revision.
-    host.update_logins(None, machine.auth().revision());
+    host.update_logins(None, machine.auth());
     host.set_applied(applied);
     host.release_reads(applied);
     // The skipped entries have produced no events here. Watchers read those from the new store's history, or

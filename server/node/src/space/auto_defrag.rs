@@ -57,9 +57,10 @@ impl Policy {
         bytes >= self.config.free_bytes.max(1) && bytes * 100 >= size.total_bytes * self.config.free_percent
     }
 
-    /// Records a success that has left the database at `size`, and returns the pause.
-    fn succeeded(&mut self, size: Size) -> Duration {
-        self.defragmented = Some(size);
+    /// Records a success, and returns the pause. `size` is that of the result, unless a compaction has freed
+    /// space during the copy. That space would pass for the engine's overhead, and never be reclaimed.
+    fn succeeded(&mut self, size: Option<Size>) -> Duration {
+        self.defragmented = size;
         self.backoff = BACKOFF_MIN;
         PAUSE_AFTER_SUCCESS
     }
@@ -97,7 +98,8 @@ pub(crate) async fn monitor(database: &Arc<Database>, cluster: &ClusterView, con
         }
         let owned = database.clone();
         let has_succeeded = background::run(move || defragment(&owned)).await == Some(true);
-        let pause = if has_succeeded { policy.succeeded(database.size()) } else { policy.failed() };
+        let size = (database.machine().store().compacted() == revision).then(|| database.size());
+        let pause = if has_succeeded { policy.succeeded(size) } else { policy.failed() };
         if !has_succeeded {
             tracing::warn!("retry-after" = ?pause, "postponed the automatic defragmentation");
         }
@@ -159,9 +161,11 @@ mod tests {
         let mut policy = policy("bolt");
         let fresh = size(900 * MIB, 300 * MIB);
         assert!(policy.is_due(fresh));
-        policy.succeeded(fresh);
+        policy.succeeded(Some(fresh));
         assert!(!policy.is_due(fresh));
         assert!(policy.is_due(size(900 * MIB, 100 * MIB)));
+        policy.succeeded(None);
+        assert!(policy.is_due(fresh), "a compaction has run during the copy");
     }
 
     #[test]
@@ -184,7 +188,7 @@ mod tests {
         let mut policy = policy("bolt");
         let minutes = [(); 8].map(|()| policy.failed().as_secs() / 60);
         assert_eq!(minutes, [1, 2, 4, 8, 16, 32, 60, 60]);
-        policy.succeeded(Size::default());
+        policy.succeeded(None);
         assert_eq!(policy.failed(), BACKOFF_MIN);
     }
 }

@@ -26,6 +26,7 @@ use crate::{
 use bytes::Bytes;
 use crossbeam_channel::Receiver;
 use oxetcd_archive::{Archiver, Batch};
+use oxetcd_auth::AuthStore;
 use oxetcd_limits::{CodePath, Limit};
 use oxetcd_machine::{AuthChange, Effects, Failure, Kind, Machine, Outcome, meta::Applied};
 use oxetcd_metrics::Metrics;
@@ -260,10 +261,14 @@ impl ApplyHost for ApplyLoop {
         self.compactions.run(machine, compaction);
     }
 
-    fn update_logins(&self, change: Option<AuthChange>, revision: u64) {
+    fn update_logins(&self, change: Option<AuthChange>, auth: &AuthStore) {
+        let is_login = matches!(change, Some(AuthChange::Login { .. }));
         match change {
-            Some(change) => self.logins.applied(change, revision, self.now_ms()),
-            None => self.logins.replaced(revision),
+            Some(change) => self.logins.applied(change, auth.revision(), self.now_ms()),
+            None => self.logins.replaced(auth.revision()),
+        }
+        if !is_login {
+            self.logins.subscribers().notify(auth);
         }
     }
 

@@ -93,8 +93,8 @@ impl ApplyHost for Published {
         self.compactions.borrow_mut().push_back(compaction);
     }
 
-    fn update_logins(&self, _: Option<AuthChange>, revision: u64) {
-        self.auth_revision.set(revision);
+    fn update_logins(&self, _: Option<AuthChange>, auth: &oxetcd_auth::AuthStore) {
+        self.auth_revision.set(auth.revision());
     }
 
     fn respond_to_changes(&self, _: Vec<(u64, Outcome)>) {

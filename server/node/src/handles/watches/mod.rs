@@ -118,14 +118,8 @@ impl Watches<'_> {
         let context = context.with_retries(false);
         let lookups = Lookups::new(self.reads.clone(), &context);
         let interval = Duration::from_millis(self.reads.limits().watch_progress_interval_ms);
-        let request_loop = RequestLoop::new(
-            self.authorizer.logins().changes(),
-            interval,
-            context,
-            session.clone(),
-            done.clone(),
-            options.on_create,
-        );
+        let request_loop =
+            RequestLoop::new(interval, context, session.clone(), done.clone(), options.on_create);
         let failed = session.clone();
         crate::tasks::job(
             "watch-stream",

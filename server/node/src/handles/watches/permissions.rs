@@ -1,7 +1,7 @@
 //! Permission checks for the watchers of one stream.
 //!
 //! A watcher outlives its permission check, so the check is repeated whenever users or roles change: by the
-//! stream's receiving half, which is notified of changes, and by its sending half, before it sends anything.
+//! stream's receiving half, which is notified of its user's changes, and by its sending half, before it sends anything.
 //! The second check is the one that guarantees safety: a permission change precedes later events in the log,
 //! so a task that holds such an event sees the change too, and events queued for a cancelled watcher are
 //! dropped. Only the watchers of users whose rights have changed are checked.
@@ -25,6 +25,7 @@ use std::{
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
 };
+use tokio::sync::Notify;
 
 /// The users on whose permissions a stream's watchers depend.
 pub(super) struct Permissions {
@@ -33,6 +34,16 @@ pub(super) struct Permissions {
     /// The [`auth_state`] at the last check.
     checked: AtomicU64,
     has_login_ended: AtomicBool,
+    /// Notified when one of the [subscribed](Watchers::subscribed) users has changed.
+    pub(super) changed: Arc<Notify>,
+}
+
+impl Drop for Permissions {
+    fn drop(&mut self) {
+        for user in &self.watchers.get_mut().subscribed {
+            self.authorizer.logins().subscribers().remove(user, &self.changed);
+        }
+    }
 }
 
 #[derive(Default)]
@@ -50,6 +61,8 @@ struct Watchers {
     has_unchecked: bool,
     /// The login with which the first authorized watcher was created.
     login: Option<Login>,
+    /// The users that have created watchers; `None` for an anonymous one.
+    subscribed: Vec<Option<String>>,
 }
 
 /// The watchers that have had one id, and whose last replies are still queued.
@@ -103,6 +116,7 @@ impl Permissions {
             watchers: Mutex::default(),
             checked: AtomicU64::new(0),
             has_login_ended: AtomicBool::new(false),
+            changed: Arc::default(),
         }
     }
 
@@ -141,6 +155,11 @@ impl Permissions {
         let id = created.ok_or(refusal)?;
         watchers.has_unchecked |= !is_auth_enabled(before);
         watchers.login = watchers.login.take().or(login);
+        let user = authorized.as_ref().map(|(user, _)| user.clone());
+        if !watchers.subscribed.contains(&user) {
+            self.authorizer.logins().subscribers().add(machine.auth(), user.as_deref(), &self.changed);
+            watchers.subscribed.push(user);
+        }
         match authorized {
             Some((user, range)) => {
                 watchers.users.entry(user.clone()).or_default();
@@ -206,7 +225,7 @@ impl Permissions {
     fn recheck_all(&self, stream: &Stream, watchers: &mut Watchers) {
         let machine = self.authorizer.machine();
         let state = auth_state(&machine);
-        let Watchers { allowed, users, ending, has_anonymous, has_unchecked, login } = watchers;
+        let Watchers { allowed, users, ending, has_anonymous, has_unchecked, login, .. } = watchers;
         if is_auth_enabled(state) && *has_anonymous || login.as_ref().is_some_and(|it| it.has_ended(&machine))
         {
             self.has_login_ended.store(true, Ordering::Release);

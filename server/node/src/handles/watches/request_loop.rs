@@ -7,17 +7,16 @@ use oxetcd_api::etcdserverpb::{WatchRequest, watch_request::RequestUnion};
 use oxetcd_metrics::ChildSpan;
 use oxetcd_watch::internal::progress_period;
 use std::{collections::HashMap, sync::Arc, time::Duration};
-use tokio::{sync::watch, time::Instant};
+use tokio::{sync::Notify, time::Instant};
 use tokio_util::sync::CancellationToken;
 
-/// A stream reacts to changes of users and roles at most this often, so that a burst of them does not wake
-/// every idle stream each time. No event is sent before the check in any case.
+/// A stream reacts to changes of its user at most this often, so that a burst of them does not wake
+/// all of that user's streams each time. No event is sent before the check in any case.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 type Requests = BoxStream<'static, Result<WatchRequest, ()>>;
 
 pub(super) struct RequestLoop {
-    auth_changes: watch::Receiver<u64>,
     progress_interval: Duration,
     context: Context,
     session: Arc<Session>,
@@ -30,22 +29,13 @@ pub(super) struct RequestLoop {
 
 impl RequestLoop {
     pub(super) fn new(
-        auth_changes: watch::Receiver<u64>,
         progress_interval: Duration,
         context: Context,
         session: Arc<Session>,
         done: CancellationToken,
         on_create: Option<OnCreate>,
     ) -> Self {
-        RequestLoop {
-            auth_changes,
-            progress_interval,
-            context,
-            session,
-            done,
-            spans: HashMap::new(),
-            on_create,
-        }
+        RequestLoop { progress_interval, context, session, done, spans: HashMap::new(), on_create }
     }
 
     /// Serves `requests` until the stream ends or is redirected. Both run in one task, so no watcher is
@@ -83,7 +73,7 @@ impl RequestLoop {
                     Some(Err(())) => return queue.close(),
                 },
                 _ = ticks.tick() => stream.tick(),
-                () = auth_change(&mut self.auth_changes, &mut recheck_at) => {
+                () = auth_change(&permissions.changed, &mut recheck_at) => {
                     #[cfg(feature = "failpoints")]
                     crate::overload::background::failpoint("beforeWatchPermissionCheck").await;
                     permissions.recheck(stream);
@@ -123,12 +113,11 @@ impl RequestLoop {
 }
 
 /// Waits until `not_before`, and then for a change. Cancel-safe.
-async fn auth_change(changes: &mut watch::Receiver<u64>, not_before: &mut Option<Instant>) {
+async fn auth_change(changed: &Notify, not_before: &mut Option<Instant>) {
     if let Some(at) = *not_before {
         tokio::time::sleep_until(at).await;
         *not_before = None;
     }
-    // The sender lives as long as the authorizer, which the stream's permissions hold.
-    let _ = changes.changed().await;
+    changed.notified().await;
     *not_before = Some(Instant::now() + RECHECK_INTERVAL);
 }
