@@ -37,7 +37,6 @@ fn probe_responses_match_etcd() {
     for path in ["/health", "/livez", "/readyz", "/livez/serializable_read", "/version", "/debug/vars"] {
         let answer = check("POST", path, 405, refused);
         assert_eq!(answer.header("Allow"), Some("GET"), "{path}");
-        check("HEAD", path, 200, "");
         assert_eq!(check("OPTIONS", path, 200, "").header("Content-Type"), None);
     }
     let version = "{\"etcdserver\":\"3.7.1\",\"etcdcluster\":\"3.7.0\",\"storage\":\"3.7.0\"}";
@@ -57,7 +56,9 @@ fn probe_responses_match_etcd() {
 fn checks_answer_head_and_a_disabled_quota_is_reported_as_such() {
     let dir = tempfile::tempdir().unwrap();
     let server = Server::start(dir.path(), &["--quota-backend-bytes=-1"]);
-    for path in ["/health", "/livez", "/readyz", "/readyz/linearizable_read", "/version", "/metrics"] {
+    for path in
+        ["/health", "/livez", "/readyz", "/readyz/linearizable_read", "/version", "/debug/vars", "/metrics"]
+    {
         assert_eq!(http(server.endpoint(), "HEAD", path, "").status, 200, "{path}");
     }
     let status = http(server.endpoint(), "POST", "/v3/maintenance/status", "{}").body;
