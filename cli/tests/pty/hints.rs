@@ -56,7 +56,8 @@ fn mistakes_keep_their_error_and_exit_code_and_get_a_hint() {
             !["{\"", "retrying", "Usage:"].iter().any(|noise| person.contains(noise)),
             "{line}: {person}"
         );
-        assert!(!script.contains("Hint:"), "{line}: {script}");
+        // A script's log gets only the form of a value that is invalid.
+        assert_eq!(script.contains("Hint:"), script.contains("invalid argument \""), "{line}: {script}");
         assert_eq!(person.lines().last(), script.lines().last(), "{line}");
         let mut errors = script.lines().filter(|line| line.starts_with("Error: "));
         assert!(errors.all(|error| person.contains(error)), "{line}: {person}");

@@ -99,6 +99,8 @@ fn random_chains_get_gos_verdict_external() {
     let seed = setting("OXETCD_SEED", 1);
     let count = setting("OXETCD_CHAINS", 2000);
     let mut go = Command::new("go");
+    // The release that etcd is built with. Go 1.27 has other rules.
+    go.env("GOTOOLCHAIN", "go1.26.5");
     go.args(["run", ".", &seed.to_string(), &count.to_string(), "../testdata/keys"]);
     go.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/judge")).stdout(Stdio::piped());
     let mut go = go.spawn().expect("the judge needs Go");

@@ -43,7 +43,7 @@ pub(crate) fn get_many(
     while at < keys.len() {
         let began = Instant::now();
         let mut groups = keys[at..].chunks(GROUP_KEYS).take(threads);
-        let found = thread::scope(|scope| {
+        let found = thread::scope(|scope| -> Result<_> {
             let own = groups.next().unwrap_or_default();
             let spawn = |group| (group, thread::Builder::new().spawn_scoped(scope, move || read(group)));
             let others: Vec<_> = groups.map(spawn).collect();
@@ -54,7 +54,7 @@ pub(crate) fn get_many(
                     helper.ok().and_then(|helper| helper.join().ok()).unwrap_or_else(|| read(group))?,
                 );
             }
-            Result::Ok(found)
+            Ok(found)
         })?;
         threads = if began.elapsed() > SLOW_GROUP { THREADS } else { 1 };
         for value in found {

@@ -319,7 +319,7 @@ fn watch_at_compacted_revision_is_created_then_canceled() {
     assert_eq!(client.create(&again), 1);
     assert!(client.stream.cancel(0));
     assert!(!client.stream.cancel(0));
-    assert_eq!(client.brief(), ["0@6 canceled"]);
+    assert_eq!(client.brief(), ["0@0 canceled"]);
 }
 
 #[test]

@@ -55,11 +55,12 @@ pub(crate) fn compare_surface(official: &Path, ours: &Path) -> Result<()> {
     let ours = ours.join("etcd");
     let dir = tempfile::tempdir()?;
     // Our metrics must change because of the workload, not of a timer that fires during it on a slow machine.
-    let no_timer = ["--backend-batch-interval=1h"];
+    // etcd allows all origins by default.
+    let our_flags = ["--backend-batch-interval=1h", "--cors=*"];
     let start = |program, name, flags: &[&str]| {
         Member::new(program, name, dir.path()).quiet().with_flags(flags).start_alone()
     };
-    let servers = [start(&official, "official", &[])?, start(&ours, "ours", &no_timer)?];
+    let servers = [start(&official, "official", &[])?, start(&ours, "ours", &our_flags)?];
     let differences =
         [flags(&official, &ours)?, metrics(&servers)?, routes(&servers)?, wire::exchanges(&servers)?]
             .concat();

@@ -97,7 +97,10 @@ impl<'a> Pair<'a> {
         };
         // Reusing the id of a watch that began before a compaction would also depend on timing.
         let names_id = matches!(step, Step::Watch(create) if create.has_field_by_name("watch_id"));
-        if ends_watches || names_id {
+        // Ours ends a stream whose credentials no longer hold, so both are opened again after such a call.
+        let may_end_stream = matches!(step, Step::Call(_, call)
+            if matches!(call.method.name(), "AuthEnable" | "UserChangePassword" | "UserAdd"));
+        if ends_watches || names_id || may_end_stream {
             let difference = self.compare_watches().await?;
             if difference.is_some() {
                 return Ok(difference);
@@ -121,9 +124,11 @@ impl<'a> Pair<'a> {
                     // finished.
                     call.request.set_field_by_name("physical", Value::Bool(true));
                 }
-                let Some((official, ours)) = call_both(official, ours, *user, call).await? else {
-                    return Ok(None);
-                };
+                let responses = call_both(official, ours, *user, call).await?;
+                if may_end_stream {
+                    tokio::try_join!(official.reopen_watches(), ours.reopen_watches())?;
+                }
+                let Some((official, ours)) = responses else { return Ok(None) };
                 if let Response::Message(message) = &official {
                     *revision = revision_of(message).unwrap_or(0).max(*revision);
                 }

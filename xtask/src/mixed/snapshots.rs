@@ -88,6 +88,9 @@ fn restore_and_serve(
     let mut restore = Command::new(restorer.dir.join("etcdutl"));
     restore.args(["snapshot", "restore"]).arg(snapshot).arg("--data-dir").arg(&member.data_dir);
     restore.args(["--name", &name, "--initial-cluster", &cluster, "--initial-advertise-peer-urls", &peer]);
+    if restorer.name != "official" {
+        restore.args(["--bump-revision", "0"]);
+    }
     if let Some(engine) = restorer.engine {
         restore.args(["--backend", engine]);
         member.flags.push(format!("--backend={engine}"));

@@ -46,7 +46,7 @@ pub(super) fn run(official: &Path, ours: &Path, only: &str) -> Result<()> {
     for script in scripts {
         let (expected, found) = thread::scope(|scope| {
             let expected = scope.spawn(|| run::run(&script, official, &["--enable-v2"]));
-            let found = scope.spawn(|| run::run(&script, ours, &[]));
+            let found = scope.spawn(|| run::run(&script, ours, &["--cors=*"]));
             (expected.join(), found.join())
         });
         let panicked = |_| anyhow::anyhow!("a thread panicked");

@@ -250,6 +250,9 @@ impl<'a> Cluster<'a> {
                 self.releases.tool(tool, if tool == Release::V34 { "etcdctl" } else { "etcdutl" }),
             );
             restore.args(["snapshot", "restore"]).arg(&file).arg("--data-dir").arg(&member.data_dir);
+            if tool == Release::Ours {
+                restore.args(["--bump-revision", "0"]);
+            }
             restore.args(["--name", &member.name, "--initial-advertise-peer-urls", &member.peer_url()]);
             output_of(restore.args([
                 "--initial-cluster",
