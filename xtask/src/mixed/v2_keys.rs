@@ -52,16 +52,31 @@ pub(super) fn run(official: &Path, ours: &Path) -> Result<()> {
     let old_dir = dir.path().join("old").to_string_lossy().into_owned();
     let moved_wal = dir.path().join("wal");
 
-    let said = target.migrate(&["--from", &from, "--dry-run"])?;
+    let said = target.migrate(&["--skip-hidden", "--from", &from, "--dry-run"])?;
     ensure!(said.contains("/app/name -> /app/name\n") && said.contains("36 keys would be written"), "{said}");
     ensure!(target.keys("/")?.is_empty(), "a dry run has written");
-    let said = target.migrate(&["--from", &from, "--from-user", "nobody:x", "--command-timeout=100s"])?;
+    let said = target.migrate(&[
+        "--skip-hidden",
+        "--from",
+        &from,
+        "--from-user",
+        "nobody:x",
+        "--command-timeout=100s",
+    ])?;
     ensure!(said.starts_with("36 keys written, 3 of them with a lease"), "{said}");
     target.check("", false)?;
-    let said = target.migrate(&["--from", &from])?;
+    let said = target.migrate(&["--skip-hidden", "--from", &from])?;
     ensure!(said.contains("36 keys already existed"), "{said}");
-    let said =
-        target.migrate(&["--from", &from, "--prefix", "/app", "--dest-prefix", "moved", "--overwrite"])?;
+    let said = target.migrate(&[
+        "--skip-hidden",
+        "--from",
+        &from,
+        "--prefix",
+        "/app",
+        "--dest-prefix",
+        "moved",
+        "--overwrite",
+    ])?;
     ensure!(said.starts_with("4 keys written, 1 of them"), "{said}");
     ensure!(target.keys("moved")? == ["moved/deep/er", "moved/empty", "moved/name", "moved/short"], "moved");
 

@@ -122,7 +122,13 @@ impl Outcome {
                 },
             ) => {
                 for name in settings.keys().chain(our_settings.keys()).collect::<BTreeSet<_>>() {
-                    compare(name, &settings.get(name), &our_settings.get(name));
+                    // By default etcd allows all origins and host names, and ours lists none.
+                    let is_default = matches!(name.as_str(), "cors" | "host-whitelist")
+                        && settings.get(name) == Some(&serde_json::json!(["*"]))
+                        && our_settings.get(name) == Some(&serde_json::json!([]));
+                    if !is_default {
+                        compare(name, &settings.get(name), &our_settings.get(name));
+                    }
                 }
                 compare("variables", variables, our_variables);
                 compare("files", files, our_files);
