@@ -91,7 +91,9 @@ impl Past {
         match step {
             Step::Restore | Step::Bump => {
                 let file = self.cluster.backup(one).await;
-                self.cluster.restore(&file, &all, if matches!(step, Step::Bump) { &BUMP } else { &[] });
+                // The two programs have different defaults, and all members need the same bump.
+                let bump = if matches!(step, Step::Bump) { &BUMP[..] } else { &["--bump-revision=0"] };
+                self.cluster.restore(&file, &all, bump);
                 self.draw_programs(&all);
                 self.cluster.start_together(&all).await;
             }
