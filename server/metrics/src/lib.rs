@@ -35,7 +35,6 @@ mod server;
 mod store;
 #[cfg(test)]
 mod tests;
-mod text;
 #[cfg(feature = "otlp")]
 mod trace_exporter;
 mod trace_types;
@@ -179,7 +178,9 @@ impl Metrics {
             sampler(self);
         }
         self.process.refresh();
-        let text = text::encode(&self.registry.gather());
+        let text = prometheus::TextEncoder::new()
+            .encode_to_string(&self.registry.gather())
+            .expect("a registry gathers only families that have a name and a sample");
         self.scrapes.with_label_values(&["200"]).inc();
         text
     }

@@ -110,7 +110,9 @@ fn every_metric_of_etcd_is_here_or_listed_as_absent() {
         assert_eq!(family.kind, kind, "type of {name}");
         assert_eq!(family.labels, labels, "labels of {name}");
         if !bounds.is_empty() {
-            assert_eq!(family.bounds, bounds, "buckets of {name}");
+            let number = |bound: &str| bound.parse::<f64>().expect("a number");
+            let ours: Vec<f64> = family.bounds.iter().map(|bound| number(bound)).collect();
+            assert_eq!(ours, Vec::from_iter(bounds.into_iter().map(number)), "buckets of {name}");
         }
     }
 }
