@@ -1,7 +1,6 @@
 //! Resolves an argument list to a command.
 
 use super::{Command, Flag, UsageError};
-use oxetcd_gotext::hint::distance;
 
 /// A resolved command and its remaining arguments.
 #[derive(Debug)]
@@ -90,8 +89,7 @@ fn words<'a>(path: &'a [&'static Command], args: &'a [Vec<u8>]) -> impl Iterator
 }
 
 fn suggestions(command: &Command, word: &[u8]) -> Vec<&'static str> {
-    let typed = word.to_ascii_lowercase();
-    let near =
-        |c: &&&Command| c.name.as_bytes().starts_with(&typed) || distance(&typed, c.name.as_bytes()) <= 2;
+    let typed = String::from_utf8_lossy(word).to_ascii_lowercase();
+    let near = |c: &&&Command| c.name.starts_with(&typed) || strsim::levenshtein(&typed, c.name) <= 2;
     command.commands.iter().filter(near).map(|c| c.name).collect()
 }

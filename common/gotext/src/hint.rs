@@ -35,7 +35,7 @@ pub fn is_enabled() -> bool {
 pub fn closest<'a>(typed: &str, names: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let typed = typed.replace('_', "-").to_ascii_lowercase();
     let max_edits = (typed.len() / 2).min(2);
-    let rated = names.into_iter().map(|name| (distance(typed.as_bytes(), name.as_bytes()), name));
+    let rated = names.into_iter().map(|name| (strsim::levenshtein(&typed, name), name));
     let near = rated.filter(|(edits, name)| *edits <= max_edits || typed.len() >= 3 && name.contains(&typed));
     // An abbreviation is likelier than two wrong letters.
     near.min_by_key(|(edits, name)| (*edits > 1 && !name.starts_with(&typed), *edits)).map(|(_, name)| name)
@@ -49,30 +49,9 @@ pub fn unknown_flag<'a>(command: &str, typed: &str, names: impl IntoIterator<Ite
     }
 }
 
-/// The Levenshtein distance.
-pub fn distance<T: PartialEq>(a: &[T], b: &[T]) -> usize {
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, x) in a.iter().enumerate() {
-        let mut diagonal = row[0];
-        row[0] = i + 1;
-        for (j, y) in b.iter().enumerate() {
-            let best = if x == y { diagonal } else { 1 + diagonal.min(row[j]).min(row[j + 1]) };
-            diagonal = row[j + 1];
-            row[j + 1] = best;
-        }
-    }
-    row[b.len()]
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn computes_edit_distance() {
-        assert_eq!((distance(b"gett", b"get"), distance(b"e", b"del"), distance(b"", b"abc")), (1, 2, 3));
-        assert_eq!(distance(b"kitten", b"sitting"), 3);
-    }
 
     #[test]
     fn suggests_only_similar_names() {

@@ -47,13 +47,8 @@ fn suggestion(key: &str) -> Option<String> {
     let keys = || table::keyed().map(|(_, known)| known);
     let length = given.chars().count();
     let near = keys().filter(|known| known.len().abs_diff(length) <= 2);
-    let near = near.map(|known| (distance(&given, &known.to_ascii_lowercase()), known));
+    let near = near.map(|known| (strsim::levenshtein(&given, &known.to_ascii_lowercase()), known));
     let near = near.filter(|(distance, _)| *distance <= 2 && *distance < given.len() / 3).min();
     let elsewhere = || keys().find(|known| last(known) == last(key)).map(|known| (0, known));
     near.or_else(elsewhere).map(|(_, known)| known.to_owned())
-}
-
-/// The edit distance, in characters.
-fn distance(a: &str, b: &str) -> usize {
-    oxetcd_gotext::hint::distance(&Vec::from_iter(a.chars()), &Vec::from_iter(b.chars()))
 }
