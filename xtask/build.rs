@@ -4,6 +4,7 @@
 //! As dependencies of a build script, the generators compile without optimisation.
 
 use prost::Message;
+use protox::prost_reflect::prost_types::FileDescriptorSet;
 use std::{
     env, fs,
     path::{Path, PathBuf},
@@ -14,17 +15,28 @@ type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error>>;
 fn main() -> Result {
     println!("cargo:rerun-if-changed=../api/proto");
     println!("cargo:rerun-if-changed=../consensus/proto");
+    println!("cargo:rerun-if-changed=../server/services/proto");
     let out = PathBuf::from(env::var("OUT_DIR")?);
     // The file of a package that no longer exists must not survive from an earlier build.
     fs::remove_dir_all(&out)?;
     let create = |directory| fs::create_dir_all(out.join(directory)).map(|()| out.join(directory));
     messages(&create("api/generated")?)?;
     services(&create("api/grpc/generated")?)?;
+    health_messages(&create("server/services/generated")?)?;
     raft_messages(&create("consensus/generated")?)
 }
 
-/// The descriptors are kept beside the messages, without comments: programs that handle messages whose types
-/// they learn at run time (the JSON gateway, reflection) read them.
+/// Compiles `files`, and stores their descriptors in `out`, without comments. Programs that handle messages
+/// whose types they learn at run time (the JSON gateway, reflection) read them.
+fn described(files: &[&str], directory: &str, out: &Path) -> Result<FileDescriptorSet> {
+    let mut descriptors = protox::compile(files, [directory])?;
+    for file in &mut descriptors.file {
+        file.source_code_info = None;
+    }
+    fs::write(out.join("descriptors.bin"), descriptors.encode_to_vec())?;
+    Ok(descriptors)
+}
+
 fn messages(out: &Path) -> Result {
     let files = [
         "rpc.proto",
@@ -37,11 +49,7 @@ fn messages(out: &Path) -> Result {
         "v3lock.proto",
         "v3election.proto",
     ];
-    let mut descriptors = protox::compile(files, ["../api/proto"])?;
-    for file in &mut descriptors.file {
-        file.source_code_info = None;
-    }
-    fs::write(out.join("descriptors.bin"), descriptors.encode_to_vec())?;
+    let descriptors = described(&files, "../api/proto", out)?;
     let mut config = prost_build::Config::new();
     config.bytes(["."]);
     config.enable_type_names();
@@ -59,6 +67,11 @@ fn services(out: &Path) -> Result {
         builder = builder.extern_path(format!(".{package}"), format!("::oxetcd_api::{package}"));
     }
     Ok(builder.compile_fds(descriptors)?)
+}
+
+fn health_messages(out: &Path) -> Result {
+    let descriptors = described(&["grpc/health/v1/health.proto"], "../server/services/proto", out)?;
+    Ok(prost_build::Config::new().out_dir(out).compile_fds(descriptors)?)
 }
 
 fn raft_messages(out: &Path) -> Result {

@@ -5,7 +5,8 @@ use anyhow::{Context, Result};
 use std::{collections::BTreeMap, ffi::OsString, fs, io, path::Path};
 
 /// The committed code, from the workspace's root.
-pub(crate) const FOLDERS: [&str; 3] = ["api/generated", "api/grpc/generated", "consensus/generated"];
+pub(crate) const FOLDERS: [&str; 4] =
+    ["api/generated", "api/grpc/generated", "consensus/generated", "server/services/generated"];
 
 /// Where this crate's build script has generated the code from the current `.proto` files.
 const CURRENT: &str = env!("OUT_DIR");

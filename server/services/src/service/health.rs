@@ -4,6 +4,9 @@
 //! member stops.
 
 use futures::{Stream, StreamExt, future::BoxFuture, stream};
+use generated::{
+    HealthCheckRequest, HealthCheckResponse, HealthListResponse, health_check_response::ServingStatus,
+};
 use std::{collections::HashMap, pin::Pin};
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, server::ServerStreamingService};
@@ -16,26 +19,17 @@ pub(crate) struct HealthService {
     closing: CancellationToken,
 }
 
-#[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct CheckRequest {
-    #[prost(string, tag = "1")]
-    service: String,
+#[allow(dead_code, unreachable_pub)]
+mod generated {
+    include!("../../generated/grpc.health.v1.rs");
 }
 
-#[derive(Clone, Copy, PartialEq, prost::Message)]
-pub(super) struct CheckResponse {
-    #[prost(int32, tag = "1")]
-    status: i32,
-}
+/// The service's descriptors, for reflection.
+pub(super) const DESCRIPTORS: &[u8] = include_bytes!("../../generated/descriptors.bin");
 
-#[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct ListResponse {
-    #[prost(map = "string, message", tag = "1")]
-    statuses: HashMap<String, CheckResponse>,
-}
-
-const SERVING: CheckResponse = CheckResponse { status: 1 };
-const SERVICE_UNKNOWN: CheckResponse = CheckResponse { status: 3 };
+const SERVING: HealthCheckResponse = HealthCheckResponse { status: ServingStatus::Serving as i32 };
+const SERVICE_UNKNOWN: HealthCheckResponse =
+    HealthCheckResponse { status: ServingStatus::ServiceUnknown as i32 };
 
 impl HealthService {
     /// The service; its streams end when `closing` is cancelled.
@@ -47,7 +41,7 @@ impl HealthService {
     ///
     /// # Errors
     /// When the service name is unknown.
-    pub(super) fn check(request: &CheckRequest) -> Result<CheckResponse, Status> {
+    pub(super) fn check(request: &HealthCheckRequest) -> Result<HealthCheckResponse, Status> {
         if request.service.is_empty() {
             return Ok(SERVING);
         }
@@ -55,8 +49,8 @@ impl HealthService {
     }
 
     /// Serves `List`.
-    pub(super) fn list() -> ListResponse {
-        ListResponse { statuses: HashMap::from([(String::new(), SERVING)]) }
+    pub(super) fn list() -> HealthListResponse {
+        HealthListResponse { statuses: HashMap::from([(String::new(), SERVING)]) }
     }
 
     /// Serves `Watch`: sends the current state, and ends when the member stops.
@@ -69,12 +63,12 @@ impl HealthService {
     }
 }
 
-impl ServerStreamingService<CheckRequest> for HealthService {
-    type Response = CheckResponse;
-    type ResponseStream = Pin<Box<dyn Stream<Item = Result<CheckResponse, Status>> + Send>>;
+impl ServerStreamingService<HealthCheckRequest> for HealthService {
+    type Response = HealthCheckResponse;
+    type ResponseStream = Pin<Box<dyn Stream<Item = Result<HealthCheckResponse, Status>> + Send>>;
     type Future = BoxFuture<'static, Result<Response<Self::ResponseStream>, Status>>;
 
-    fn call(&mut self, request: Request<CheckRequest>) -> Self::Future {
+    fn call(&mut self, request: Request<HealthCheckRequest>) -> Self::Future {
         let known = request.into_inner().service.is_empty();
         let now = Ok(if known { SERVING } else { SERVICE_UNKNOWN });
         let closing = self.closing.clone();

@@ -3,7 +3,6 @@
 mod cluster;
 pub(crate) mod election;
 mod health;
-mod health_descriptor;
 pub(crate) mod lease;
 mod local;
 mod lock;

@@ -44,7 +44,7 @@ impl Reflection {
 fn builder() -> Builder<'static> {
     Builder::configure()
         .register_encoded_file_descriptor_set(DESCRIPTORS)
-        .register_file_descriptor_set(super::health_descriptor::files())
+        .register_encoded_file_descriptor_set(super::health::DESCRIPTORS)
 }
 
 fn answer<B>(built: &Built, request: Request<B>) -> ResponseFuture
