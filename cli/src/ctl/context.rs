@@ -13,7 +13,7 @@ use crate::{
     go::{os_error, quote::quote},
     remedy,
 };
-use oxetcd_config::{Section, decode_text, parse_sections};
+use oxetcd_config::{Section, parse_sections};
 use std::{
     env,
     os::unix::ffi::OsStringExt as _,
@@ -230,7 +230,8 @@ fn home() -> Result<PathBuf, Failure> {
 
 /// Reads a password file, without its byte order mark and its line ending.
 fn read_password(path: &Path) -> Result<String, Failure> {
-    let text = decode_text(&read(path, "the password")?, &path.to_string_lossy()).map_err(bad_args)?;
+    let text = oxetcd_gotext::text::decode(&read(path, "the password")?)
+        .map_err(|error| bad_args(format!("{}: {error}", path.display())))?;
     let password = text.trim_end_matches(['\r', '\n']);
     if password.is_empty() || password.contains('\n') {
         return Err(bad_args(format!("{}: expected one line with the password", path.display())));

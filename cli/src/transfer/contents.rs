@@ -18,7 +18,6 @@ pub(crate) struct Contents {
     /// the first key.
     pub(super) has_value: Option<bool>,
     pub(super) has_list_without_values: bool,
-    pub(super) is_from_windows: bool,
     pub(super) is_limited: bool,
     /// The file contains a fragment of etcd's or Consul's output, so a program has rewritten it.
     pub(super) is_trimmed: bool,
@@ -75,14 +74,12 @@ impl Contents {
                 .as_ref()
                 .map(|key| format!("keys such as \"{key}\" look like base64, but are read as text; {APART}")),
         };
-        let garbling = &self.decoder.garbling;
-        let is_garbled =
-            garbling.is_suspect(self.is_from_windows) || garbling.has_replacement && self.headers == 0;
+        let is_garbled = self.decoder.has_replacement && self.headers == 0;
         let decoded_twice = self.decoder.decoded_twice();
         let typed_in = self.decoder.typed_in().filter(|_| decoded_twice.is_none());
         let warnings = [
             is_garbled.then(|| {
-                "the text may be garbled, as after PowerShell's `>` or jq's @base64d of binary values; it is read as it is".to_owned()
+                "the text may be garbled, as after jq's @base64d of binary values; it is read as it is".to_owned()
             }),
             left_encoded.map(|doubt| format!("{doubt} {SETTLE}")),
             decoded_twice.map(|fields| format!("the {fields} look like text, but are decoded as base64; {SETTLE}")),

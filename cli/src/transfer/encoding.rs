@@ -3,7 +3,7 @@
 //! A file's format decides that, or else `--base64`; the content never does. But jq can change either without
 //! the other, so the content is tallied, to tell the user when a file contradicts its format.
 
-use super::{Problem, as_text, garbling::Garbling};
+use super::{Problem, as_text};
 use base64::{
     Engine as _, alphabet,
     engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig, general_purpose::STANDARD},
@@ -48,8 +48,8 @@ impl Base64 {
 pub(super) struct Decoder {
     /// `--base64`, which overrides every format.
     pub(super) stated: Option<Base64>,
-    /// Evidence of text garbled by a code page. Only text fields contribute, because base64 is ASCII.
-    pub(super) garbling: Garbling,
+    /// Some string has U+FFFD, which programs put in place of bytes that they cannot decode.
+    pub(super) has_replacement: bool,
     /// Between an export's first and last line, where text that looks like base64 is not tallied.
     pub(super) is_in_export: bool,
     /// The first key that was read as text, but is the base64 of text. A real key hardly is.
@@ -64,7 +64,7 @@ impl Decoder {
     }
 
     pub(super) fn key(&mut self, text: String, format: Base64) -> Result<Bytes, Problem> {
-        self.garbling.add(&text);
+        self.has_replacement |= text.contains(char::REPLACEMENT_CHARACTER);
         if self.stated.is_none() && !format.keys && self.encoded_key.is_none() && is_encoded_text(&text) {
             self.encoded_key = Some(format!("{text:.50}"));
         }
@@ -73,7 +73,7 @@ impl Decoder {
     }
 
     pub(super) fn value(&mut self, text: String, format: Base64) -> Result<Bytes, Problem> {
-        self.garbling.add(&text);
+        self.has_replacement |= text.contains(char::REPLACEMENT_CHARACTER);
         let stated = self.settled(format).map(|stated| stated.values);
         self.values.decode("value", text, format.values, stated)
     }

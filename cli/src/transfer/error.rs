@@ -27,7 +27,10 @@ pub(crate) enum InputError {
 pub(crate) enum Problem {
     #[error("{}", describe(.0))]
     Json(serde_json::Error),
-    #[error("the file is not UTF-8 or UTF-16 text; decompress it, or read a snapshot with `etcdutl export`")]
+    #[error(
+        "the file is not text in UTF-8, or in UTF-16 with a byte order mark; save it as UTF-8, decompress it, or \
+         read a snapshot with `etcdutl export`"
+    )]
     Encoding,
     #[error("\"{field}\" is longer than {max_bytes} bytes; for such values, raise --max-recv-bytes")]
     ValueTooLong { field: String, max_bytes: usize },

@@ -6,7 +6,6 @@ mod contents;
 mod encoding;
 mod entry;
 mod error;
-mod garbling;
 mod read;
 mod rounding;
 mod spool;

@@ -36,7 +36,7 @@ type Sink<'a> = dyn FnMut(Record, Option<&Bytes>) -> Result<(), InputError> + 'a
 pub(crate) fn read(input: impl Read, options: Options, sink: &mut Sink<'_>) -> Result<Contents, InputError> {
     let position = Position { allowance: MAX_OTHER_BYTES.into(), ..Position::default() };
     let mut parser =
-        serde_json::Deserializer::from_reader(Text::new(input, &position).map_err(InputError::Read)?);
+        serde_json::Deserializer::from_reader(Text::new(oxetcd_gotext::text::reader(input), &position));
     let mut reader = Reader {
         sink,
         position: &position,
@@ -60,7 +60,6 @@ pub(crate) fn read(input: impl Read, options: Options, sink: &mut Sink<'_>) -> R
     if is_empty {
         return Err(InputError::Empty);
     }
-    reader.contents.is_from_windows = position.is_from_windows.get();
     reader.contents.check(position.line.get())?;
     Ok(reader.contents)
 }

@@ -41,11 +41,11 @@ fn utf16(text: &str, unit: fn(u16) -> [u8; 2]) -> Vec<u8> {
 #[test]
 fn encodings_and_line_ends_do_not_matter() {
     for end in ["\n", "\r\n", "\r", " \t\n\n"] {
-        for mark in ["", "\u{feff}"] {
-            let text = format!("{mark}{}", [HEADER, A, B, END].join(end));
-            for bytes in [utf16(&text, u16::to_le_bytes), utf16(&text, u16::to_be_bytes), text.into_bytes()] {
-                assert_eq!(holds_both(bytes), [""; 0]);
-            }
+        let text = [HEADER, A, B, END].join(end);
+        let marked = format!("\u{feff}{text}");
+        let wide = |unit| utf16(&marked, unit);
+        for bytes in [wide(u16::to_le_bytes), wide(u16::to_be_bytes), marked.clone().into(), text.into()] {
+            assert_eq!(holds_both(bytes), [""; 0]);
         }
     }
     holds_both(format!("\u{feff}{A}\r\n\u{feff}{B}\r\n\x1a"));
@@ -111,7 +111,9 @@ fn errors_give_line_and_cause() {
         refused([A, "", line, B].join("\r\n"), 3, cause);
     }
     refused([A.as_bytes(), b"\n{\"key\":\"k\",\"value\":\"\xe9\"}"].concat(), 2, "UTF-8");
-    refused([utf16(&format!("{A}\n"), u16::to_le_bytes), vec![0, 0xdc]].concat(), 2, "UTF-16");
+    refused(utf16(HEADER, u16::to_le_bytes), 1, "byte order mark");
+    refused(utf16(HEADER, u16::to_be_bytes), 1, "byte order mark");
+    refused([utf16(&format!("\u{feff}{A}\n"), u16::to_le_bytes), vec![0, 0xdc]].concat(), 2, "UTF-16");
     refused(b"\x1f\x8b\x08", 1, "decompress");
     refused("[".repeat(100_000), 1, "recursion");
 }

@@ -7,8 +7,7 @@
 
 use crate::{
     error::ConfigError,
-    file_error::{FileError, Problem, location},
-    file_text::{decoded, hint},
+    file_error::{FileError, Problem, hint, location},
     file_value::{convert, is_zero, kind_name, mismatch, url_structs},
     flag::{Flag, Kind},
     key::{self, Meaning},
@@ -36,7 +35,8 @@ pub(super) fn load(path: &Path, notices: &mut Vec<Notice>) -> Result<Settings, C
 
 /// Parses all settings from a file's content; `name` is for messages.
 pub(super) fn parse(text: &[u8], name: &str, notices: &mut Vec<Notice>) -> Result<Settings, ConfigError> {
-    let text = decoded(text).map_err(|error| FileError::new(name, "", None, error.into()))?;
+    let text =
+        oxetcd_gotext::text::decode(text).map_err(|error| FileError::new(name, "", None, error.into()))?;
     let mut reader = Reader {
         name,
         text: &text,

@@ -1,10 +1,7 @@
 //! Errors in the content of the configuration file.
 
-use crate::{
-    file_text::{EncodingError, hint},
-    file_value::ConvertError,
-    yaml::YamlError,
-};
+use crate::{file_value::ConvertError, yaml::YamlError};
+use oxetcd_gotext::text::NotText;
 
 /// An error in the content of a configuration file, displayed as `file:line: key: cause`.
 ///
@@ -23,7 +20,7 @@ pub struct FileError {
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Problem {
     #[error(transparent)]
-    Encoding(#[from] EncodingError),
+    Encoding(#[from] NotText),
     #[error(transparent)]
     Yaml(#[from] YamlError),
     #[error("expected a mapping of keys to values, found {kind}")]
@@ -53,4 +50,23 @@ impl FileError {
 /// `file:line`, or `file` alone.
 pub(super) fn location(file: &str, line: Option<u64>) -> String {
     line.map_or_else(|| file.to_owned(), |line| format!("{file}:{line}"))
+}
+
+/// A hint to append to an error in line `number` (from 1), for causes that the parser's message does not
+/// name.
+pub(super) fn hint(text: &str, number: u64) -> &'static str {
+    let line_at =
+        |back| (number as usize).checked_sub(back).and_then(|at| text.lines().nth(at)).unwrap_or_default();
+    let line = line_at(1);
+    if line.trim_start_matches(' ').starts_with('\t') {
+        " (indent with spaces, not tabs)"
+    } else if line.contains('\u{a0}') {
+        " (the line has a no-break space, U+00A0)"
+    } else if line_at(2).contains(":\u{a0}") {
+        " (the previous line has a no-break space, U+00A0)"
+    } else if line.starts_with("```") {
+        " (remove the Markdown fence)"
+    } else {
+        ""
+    }
 }

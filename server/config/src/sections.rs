@@ -3,7 +3,6 @@
 
 use crate::{
     file_error::{FileError, Problem},
-    file_text::decoded,
     yaml::{self, Budget, Entry, Located, Yaml, YamlNode},
 };
 use std::collections::BTreeMap;
@@ -16,16 +15,9 @@ pub type Section = BTreeMap<String, Vec<String>>;
 /// # Errors
 /// When the content is not a mapping of mappings, a key is repeated, or a value is empty or nested.
 pub fn parse_sections(content: &[u8], file: &str) -> Result<BTreeMap<String, Section>, FileError> {
-    let text = decode_text(content, file)?;
+    let text =
+        oxetcd_gotext::text::decode(content).map_err(|error| FileError::new(file, "", None, error.into()))?;
     sections(&text).map_err(|Located { line, error }| FileError::new(file, &text, line, error))
-}
-
-/// Decodes the content of `file` by its byte order mark, or as UTF-8 if it has none.
-///
-/// # Errors
-/// When the content is not valid in that encoding.
-pub fn decode_text(content: &[u8], file: &str) -> Result<String, FileError> {
-    decoded(content).map_err(|error| FileError::new(file, "", None, error.into()))
 }
 
 fn sections(text: &str) -> Result<BTreeMap<String, Section>, Located<Problem>> {

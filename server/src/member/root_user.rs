@@ -6,7 +6,7 @@ use oxetcd_api::etcdserverpb::{
     AuthUserDeleteRequest, AuthUserGrantRoleRequest,
 };
 use oxetcd_config::Config;
-use oxetcd_gotext::password::{decode, only_line};
+use oxetcd_gotext::text::{decode, only_line};
 use oxetcd_node::{Context, Node};
 use std::{io, time::Duration};
 
@@ -52,7 +52,7 @@ fn was_accepted(bytes: &[u8]) -> bool {
 }
 
 fn password_in(bytes: &[u8]) -> io::Result<String> {
-    let text = decode(bytes).ok_or_else(|| io::Error::other("the file is not text; save it as UTF-8"))?;
+    let text = decode(bytes).map_err(io::Error::other)?;
     match only_line(&text) {
         None if text.trim().is_empty() => Err(io::Error::other("the file is empty")),
         None => Err(io::Error::other("the file must hold the password as one line of text")),

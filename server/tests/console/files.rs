@@ -33,15 +33,10 @@ fn saved(text: &str) -> [Vec<u8>; 4] {
 /// `way` is an index into [`saved`].
 #[track_caller]
 fn judge(Sample { text, base64, expected }: &Sample, way: usize, reading: &Reading) {
-    let single;
     let (pairs, words) = match *expected {
         Expected::Read(pairs) => (Some(pairs), &[][..]),
         Expected::Warned(pairs, words) => (Some(pairs), words),
         Expected::Refused(words) => (None, words),
-        Expected::Text { value, warned_from } => {
-            single = [("a", value.as_bytes())];
-            (Some(&single[..]), if way >= warned_from { &["garbled"][..] } else { &[] })
-        }
     };
     let pairs = pairs.map(|pairs| pairs.iter().map(|(key, value)| pair(key.as_bytes(), value)).collect());
     let message = reading.message.to_lowercase();

@@ -1,6 +1,6 @@
 //! Files to import, as programs write them and people change them, with what they mean.
 
-use Expected::{Read, Refused, Text, Warned};
+use Expected::{Read, Refused, Warned};
 
 type Pairs = &'static [(&'static str, &'static [u8])];
 /// Parts of a message, in lower case.
@@ -11,12 +11,6 @@ pub(crate) enum Expected {
     Read(Pairs),
     Warned(Pairs, Words),
     Refused(Words),
-    /// The key `a` with this value, which is doubted from this way of saving on: 0 is Unix, and the others
-    /// are Windows.
-    Text {
-        value: &'static str,
-        warned_from: usize,
-    },
 }
 
 pub(crate) struct Sample {
@@ -71,7 +65,6 @@ pub(crate) fn all() -> Vec<Sample> {
         appended(),
         typed_in(),
         garbled(),
-        code_pages(),
         leases(),
     ]
     .into_iter()
@@ -245,61 +238,17 @@ fn typed_in() -> Vec<Sample> {
     ]
 }
 
-/// "é" and a binary value, through a program that took them for something else.
+/// A binary value that a program has taken for text. Real text is never doubted.
 fn garbled() -> Vec<Sample> {
     let file = |values| objects(["a", "b"], values, "").join("\n");
     let export = |values| [FIRST, &file(values), LAST].join("\n");
-    const OEM: Pairs = &[("a", "caf├⌐".as_bytes()), ("b", b"")];
-    const ANSI: Pairs = &[("a", "cafÃ©".as_bytes()), ("b", "â€“".as_bytes())];
     const MIXED: Pairs = &[("a", "cafÃ©".as_bytes()), ("b", "café".as_bytes())];
     const REPLACED: Pairs = &[("a", "\u{fffd}".as_bytes()), ("b", "café".as_bytes())];
     vec![
-        sample(export(["caf├⌐", ""]), Warned(OEM, &["garbled"])),
-        sample(export(["cafÃ©", "â€“"]), Warned(ANSI, &["garbled"])),
         sample(export(["cafÃ©", "café"]), Read(MIXED)),
         sample(export(["\u{fffd}", "café"]), Read(REPLACED)),
         sample(file(["\u{fffd}", "café"]), Warned(REPLACED, &["garbled"])),
     ]
-}
-
-/// UTF-8 that was read in a code page, and real text.
-fn code_pages() -> Vec<Sample> {
-    let garbled = [
-        "╨┐╤А╨╕╨▓╨╡╤В",     // "привет" in 866
-        "РїСЂРёРІРµС‚",     // "привет" in 1251
-        "ð┐ÐÇð©ð▓ðÁÐé",     // "привет" in 850
-        "л┐ЛђлИл▓лхЛѓ",     // "привет" in 855
-        "╬γ╬▒╬╗╬╖╬╝╬φ╧Β╬▒", // "Καλημέρα" in 737
-        "Za┼╝├│┼é─ç",       // "Zażółć" in 852
-        "ZaĹĽĂłĹ‚Ä‡",       // "Zażółć" in 1250
-        "├ğal─▒┼şma",       // "çalışma" in 857
-        "a─Źi┼½",           // "ačiū" in 775
-        "f├╝r",             // "für" in 850
-        "itΓÇÖs",           // "it’s" in 437
-        "ф╕нцЦЗ",           // "中文" in 866
-    ];
-    let without_a_sign = [
-        "ÄŤ",           // "č" in 1250
-        "5 в‚¬",        // "5 €" in 1251
-        "锌褉懈胁械褌", // "привет" in 936
-        "浣犲ソ",       // "你好" in 936
-        "cafﾃｩ",        // "café" in 932
-        "caf챕",        // "café" in 949
-    ];
-    let too_short_or_east_asian = ["привет", "Größe", "中文配置", "こんにちは世界", "안녕하세요", "├── a"];
-    let sound = [
-        "Москва, улица Ленина, дом 5, наш магазин",
-        "Καλημέρα κόσμε, αυτό είναι ένα μήνυμα",
-        "Zażółć gęślą jaźń",
-        "it’s 😀",
-    ];
-    let text = |value, warned_from| {
-        let line = format!(r#"{{"key":"a","value":"{value}"}}"#);
-        sample([FIRST, &line, &LAST.replace('2', "1")].join("\n"), Text { value, warned_from })
-    };
-    let groups =
-        [(&garbled[..], 0), (&without_a_sign, 1), (&too_short_or_east_asian, 1), (&sound, usize::MAX)];
-    groups.into_iter().flat_map(|(values, from)| values.iter().map(move |value| text(*value, from))).collect()
 }
 
 /// Lease ids that were rounded, or only look so.

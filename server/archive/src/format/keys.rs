@@ -93,12 +93,12 @@ impl Identities {
 
 /// The words of a file outside `#` comments, each with its line and path for error messages.
 fn read_keys(path: &Path) -> Result<Vec<(String, String)>, Error> {
-    let bytes = oxetcd_gotext::input::Limit::Settings
+    let text = oxetcd_gotext::input::Limit::Settings
         .read_file(path)
-        .map_err(|source| Error::File { path: path.to_owned(), source })?;
-    // Keys are ASCII, so UTF-16, as PowerShell writes it, needs only its zero bytes removed.
-    let bytes = bytes.strip_prefix(b"\xff\xfe").or(bytes.strip_prefix(b"\xfe\xff")).unwrap_or(&bytes);
-    let text = String::from_utf8_lossy(bytes).replace(['\0', '\u{feff}', '\u{200b}', '\u{1a}'], "");
+        .and_then(|bytes| oxetcd_gotext::text::decode(&bytes).map_err(std::io::Error::other))
+        .map_err(|source| Error::File { path: path.to_owned(), source })?
+        // Concatenated files have a byte order mark each, and web pages add zero-width spaces.
+        .replace(['\u{feff}', '\u{200b}', '\u{1a}'], "");
     let mut keys = Vec::new();
     for (number, line) in (1..).zip(text.replace("\r\n", "\n").split(['\n', '\r'])) {
         // `age-keygen -o` prints this label.

@@ -212,7 +212,7 @@ fn utf8_and_utf16_files_are_decoded() {
         assert_eq!((settings.text("name"), settings.uint("max-txn-ops")), ("m", 7), "{bytes:?}");
     }
     let refused = crate::file::parse(b"name: \xff\n", "conf.yml", &mut Vec::new()).map(drop);
-    assert!(refused.is_err_and(|error| error.to_string().contains("invalid UTF-8")));
+    assert!(refused.is_err_and(|error| error.to_string().contains("not text in UTF-8")));
 }
 
 #[test]

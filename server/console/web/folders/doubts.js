@@ -3,7 +3,6 @@ import { encode, textOf } from "../text/bytes.js";
 
 export const SETTLE = "Say which are base64 under “Base64”.";
 export const UNSETTLED = `If jq or the like has changed the keys and values of etcd or Consul, s${SETTLE.slice(1)}`;
-const ODD_PAIR = /[─-▟][^─-┼]|[ΓÔ]Ç|â€|\p{Lower}\p{Upper}|\p{Upper}\P{Alpha}/u;
 const INEXACT = 2 ** 53;
 
 /** `undefined` unless `text` is base64. @param {string} text @param {boolean} padded */
@@ -15,25 +14,6 @@ export function fromBase64(text, padded) {
   } catch {
     return undefined;
   }
-}
-
-/** Whether it may be UTF-8 that was read in a code page. @param {string[]} texts @param {boolean} fromWindows */
-export function isGarbled(texts, fromWindows) {
-  if (fromWindows && texts.some((text) => /[\u3000-\ud7ff]/.test(text))) return true;
-  const [leads, continuations] = [new Set(), new Set()];
-  let sign = false;
-  for (const text of texts) {
-    const replaced = text.includes("\ufffd");
-    sign ||= replaced;
-    for (const [run] of replaced ? [] : text.matchAll(/[\x80-\uffff]+/g)) {
-      const [lead, second = lead, ...rest] = run;
-      sign ||= fromWindows || ODD_PAIR.test(run);
-      leads.add(lead);
-      for (const each of [second, rest.pop() ?? second])
-        if (continuations.add(each).has(lead) || leads.has(each)) return false;
-    }
-  }
-  return sign;
 }
 
 /** Decodes and tallies one field of a file. */

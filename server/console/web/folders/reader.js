@@ -4,7 +4,7 @@ import { brief, encode, textOf } from "../text/bytes.js";
 import { Scanner } from "../text/scanner.js";
 import { keys, number } from "../text/units.js";
 import { messageOf } from "../ui/dom.js";
-import { Decoder, Rounding, SETTLE, UNSETTLED, fromBase64, integerOf, isGarbled } from "./doubts.js";
+import { Decoder, Rounding, SETTLE, UNSETTLED, fromBase64, integerOf } from "./doubts.js";
 import { FORMAT } from "./file.js";
 
 const KEY_FIELDS = ["key", "key_base64", "value", "value_base64", "lease", "ttl"];
@@ -24,8 +24,9 @@ const isNumber = (value) => typeof value === "bigint" || typeof value === "numbe
 /** @param {Uint8Array} bytes */
 function textOfFile(bytes) {
   const [a, b] = bytes;
-  const [little, big] = [(a === 0xff && b === 0xfe) || b === 0, (a === 0xfe && b === 0xff) || a === 0];
-  const label = little ? "utf-16le" : big ? "utf-16be" : "utf-8";
+  const label = a === 0xff && b === 0xfe ? "utf-16le" : a === 0xfe && b === 0xff ? "utf-16be" : "utf-8";
+  if (label === "utf-8" && bytes.includes(0))
+    throw new Error("The file is not text in UTF-8, or in UTF-16 with a byte order mark. Save it as UTF-8.");
   try {
     return new TextDecoder(label, { fatal: true }).decode(bytes);
   } catch (cause) {
@@ -195,8 +196,8 @@ class Reader {
     return { key, value, lease, ttl: Number(ttl) };
   }
 
-  /** Throws if the file as a whole is not valid. @param {boolean} fromWindows */
-  remarks(fromWindows) {
+  /** Throws if the file as a whole is not valid. */
+  remarks() {
     const { announced, encodedKey, records, texts } = this;
     const headers = this.prefixes.length;
     if (headers > this.ends)
@@ -207,8 +208,7 @@ class Reader {
     const [encoded, twice] = [fields("leftEncoded"), fields("decodedTwice")];
     if (twice && this.trimmed) throw new Error(`The ${twice} may be base64, or decoded already. ${SETTLE}`);
     const typed = !twice && (this.key.typedIn || this.value.typedIn);
-    const garbled =
-      isGarbled(texts, fromWindows) || (!headers && texts.some((text) => text.includes("\ufffd")));
+    const garbled = !headers && texts.some((text) => text.includes("\ufffd"));
     const left = encoded
       ? `The ${encoded}${headers ? " outside the export" : ""}`
       : encodedKey && `Keys such as "${encodedKey}"`;
@@ -217,7 +217,7 @@ class Reader {
     if (this.keysOnly)
       throw new Error("A response has no values, as with --keys-only. For empty values, use an export.");
     return [
-      garbled && "The text may be garbled, as after PowerShell's > or jq's @base64d of binary values.",
+      garbled && "The text may be garbled, as after jq's @base64d of binary values.",
       !(headers && announced === records.length) &&
         left &&
         `${left} look like base64, but are read as text. ${apart}${SETTLE}`,
@@ -245,9 +245,7 @@ export function readFile(bytes, base64, maxKeys) {
   } catch (cause) {
     throw new Error(`Line ${reader.line}: ${messageOf(cause)}`, { cause });
   }
-  // A byte order mark, UTF-16 or a carriage return.
-  const fromWindows = bytes[0] === 0xef || bytes.includes(0) || bytes.includes(13);
-  const remark = reader.remarks(fromWindows).filter(Boolean).join(" ");
+  const remark = reader.remarks().filter(Boolean).join(" ");
   // A rounded ID may be another lease's. A random one is that of no lease.
   const randomId = () => String((crypto.getRandomValues(new BigUint64Array(1))[0] >> 1n) | 1n);
   const unused = new Map(reader.rounding.rounded.map((id) => [id, randomId()]));

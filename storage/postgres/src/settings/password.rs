@@ -3,7 +3,7 @@
 //! content stands in.
 
 use super::SettingsError;
-use oxetcd_gotext::password::{decode, only_line};
+use oxetcd_gotext::text::{decode, only_line};
 use parking_lot::Mutex;
 use std::{
     fs,
@@ -99,7 +99,7 @@ fn read_text(path: &Path) -> Result<String, SettingsError> {
     let bytes = oxetcd_gotext::input::Limit::Settings
         .read_file(path)
         .map_err(|source| SettingsError::ReadPassword { path: path.into(), source })?;
-    decode(&bytes).ok_or_else(|| SettingsError::MalformedPassword { path: path.into() })
+    decode(&bytes).map_err(|_| SettingsError::MalformedPassword { path: path.into() })
 }
 
 /// The password of a line `host:port:database:user:password`, if its fields match or are `*`.
