@@ -1,36 +1,30 @@
 //! The APIs on the client port, and which of them gets a request.
-//!
-//! `--cfg without_grpc`, `without_gateway` and `without_v2` leave one out of a build; the gateway needs gRPC.
-//! They are not cargo features, because `default-features = false` is how programs choose an engine.
 
 use crate::{
-    audit::{Audit, audited},
+    audit::audited,
     http::{Access, Decode, Http, Role, Text},
 };
 use bytes::Bytes;
 use hyper::{Method, Request, Response, body::Incoming};
 use oxetcd_config::Config;
+use oxetcd_gateway::Gateway;
 use oxetcd_node::Node;
+use oxetcd_services::{Audit, Dispatch};
 use oxetcd_transport::server::{
     Account, Drained, Listener, Remote, ResponseFuture, boxed, redirect_to_clean_path,
 };
+use oxetcd_v2http::V2Api;
 use std::{net::Ipv4Addr, sync::Arc};
 use tokio_util::sync::CancellationToken;
 use tonic::{Status, body::Body};
 
 mod browser;
-#[cfg_attr(any(without_gateway, without_grpc), path = "apis/no_gateway.rs")]
-mod gateway;
-#[cfg_attr(without_grpc, path = "apis/no_grpc.rs")]
-pub(crate) mod grpc;
-#[cfg_attr(without_v2, path = "apis/no_v2.rs")]
-mod v2;
 
 /// The client APIs of a member.
 pub(crate) struct Apis {
-    grpc: Arc<grpc::Services>,
-    gateway: Option<gateway::Route>,
-    v2: Option<v2::Route>,
+    grpc: Arc<Dispatch>,
+    gateway: Option<Arc<Gateway>>,
+    v2: Option<V2Api>,
     console: bool,
     decode: Decode,
     pub(crate) http: Http,
@@ -44,13 +38,16 @@ impl Apis {
         audit: Option<Arc<Audit>>,
         closing: &CancellationToken,
     ) -> Self {
-        let grpc = grpc::Services::for_node(member.clone(), closing.clone(), audit.clone());
+        let grpc = Arc::new(Dispatch::for_node(member.clone(), closing.clone(), audit.clone()));
         let listen = &config.listen;
-        let grpc = Arc::new(grpc);
-        let gateway = gateway::Route::new(member, &grpc).filter(|_| listen.grpc_gateway);
+        let gateway = listen.grpc_gateway.then(|| {
+            let grpc = grpc.clone();
+            let call = move |request, remote| grpc.rpc(request, remote, None);
+            Arc::new(Gateway::with_service(call, member.limits().max_message_bytes()))
+        });
         Apis {
             console: gateway.is_some() && config.listen.console,
-            v2: v2::Route::new(member, closing).filter(|_| listen.v2),
+            v2: listen.v2.then(|| V2Api { closing: closing.clone() }),
             decode: Decode::new(config.limits.max_request_bytes),
             http: Http::new(config, member, Role::Client, audit),
             gateway,
@@ -87,7 +84,9 @@ impl Apis {
         {
             let adapt = browser::adapter(&request);
             let request = Account::attach(account, request);
-            let answer = Drained::serve(request, |request| gateway.serve_call(request, remote));
+            let answer = Drained::serve(request, |request| {
+                gateway.clone().handle_call(request.map(Body::new), remote)
+            });
             return boxed(async { adapt(response_of(answer).await) });
         }
         self.grpc.rpc(request, remote, account)
@@ -109,7 +108,7 @@ impl Apis {
                 return file.map(|text| Body::new(http_body_util::Full::<Bytes>::from(text)));
             }
         }
-        let gateway = self.gateway.as_ref().filter(|gateway| gateway.serves(path));
+        let gateway = self.gateway.as_ref().filter(|_| oxetcd_gateway::serves(path));
         if gateway.is_some()
             && self.http.member.users().is_enabled()
             && let Some(refusal) = Access::ambiguity(&request)
@@ -121,14 +120,14 @@ impl Apis {
         let mut response = if request.method() == Method::OPTIONS {
             // A browser's preflight.
             Text::ok("").with_type("").into_response()
-        } else if let Some(v2) = self.v2.as_ref().filter(|v2| v2.serves(path)) {
+        } else if let Some(v2) = self.v2.as_ref().filter(|_| oxetcd_v2http::is_ours(path)) {
             // The v2 API redirects its own paths, by the rules of etcd 3.5.
-            let serve = |request| response_of(v2.serve(request));
+            let serve = |request| response_of(v2.clone().respond(self.http.member.clone(), request));
             audited(self.http.audit.as_ref(), request.map(Drained::into_inner), remote, serve).await
         } else if let Some(redirect) = redirect {
             redirect
         } else if let Some(gateway) = gateway {
-            response_of(gateway.serve(request, remote)).await
+            response_of(gateway.clone().handle(request.map(Body::new), remote)).await
         } else {
             self.http.answer(request, remote).await
         };

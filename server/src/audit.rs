@@ -1,15 +1,8 @@
 //! Plain HTTP requests in the audit log. gRPC calls, also those of the JSON gateway, are recorded by their
 //! services.
 
-#[cfg(not(without_grpc))]
-pub(crate) use oxetcd_services::{Audit, AuditError, HttpCall};
-#[cfg(without_grpc)]
-pub(crate) use without_grpc::{Audit, AuditError, HttpCall};
-
-#[cfg(without_grpc)]
-mod without_grpc;
-
 use http::{Request, Response};
+use oxetcd_services::{Audit, HttpCall};
 use oxetcd_transport::server::Remote;
 use std::sync::Arc;
 use tonic::body::Body;

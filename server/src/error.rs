@@ -1,7 +1,7 @@
 //! Why a member cannot start, or has failed.
 
-use crate::audit::AuditError;
 use oxetcd_node::FatalError;
+use oxetcd_services::AuditError;
 use oxetcd_transport::server::{BindError, FileLimitError};
 use std::{io, path::PathBuf};
 

@@ -168,7 +168,6 @@ async fn proxy(program: Program) -> Result<(), ProgramError> {
         }
         Program::GrpcProxy(options) => {
             let proxy = oxetcd_proxy::grpc::Proxy::listen(*options).await?;
-            #[cfg(not(without_grpc))]
             let proxy = proxy.with_meter(oxetcd_services::ProxyMeter::default());
             notify_ready();
             proxy.run_until(signals.any()).await;

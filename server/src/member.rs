@@ -14,7 +14,6 @@ use crate::{
     Error,
     announce::announce,
     apis::Apis,
-    audit::Audit,
     http::{Http, PeerCertificates, PeerHttp, Role, check_all},
     port::{Port, Speaks},
     self_check::{certificates, membership},
@@ -22,6 +21,7 @@ use crate::{
 use futures::future::BoxFuture;
 use oxetcd_config::Config;
 use oxetcd_node::{FatalError, Node, PreparedNode, RunningNode};
+use oxetcd_services::Audit;
 use oxetcd_storage::EngineFactory;
 use oxetcd_transport::server::{ConnectionLimits, Listener, serve};
 use sockets::Sockets;

@@ -69,11 +69,8 @@ pub(crate) fn fix() -> Result<()> {
     command::run(&mut command::cargo(&["fmt", "--all"]))
 }
 
-/// The server without its APIs, and the client and the lease crate without their features.
+/// The client and the lease crate without their features.
 pub(crate) fn reduced_builds() -> Result<()> {
-    // Selecting a test enables the dev-dependencies' features, so what `clippy` has checked is reused.
-    let mut server = command::cargo(&["clippy", "--workspace", "--lib", "--test", "data_dir", "--"]);
-    command::run(server.args(["--cfg=without_grpc", "--cfg=without_v2", "--deny=warnings"]))?;
     let mut libraries = command::cargo(&["check", "--quiet", "--no-default-features"]);
     command::run(libraries.args(["-p", "oxetcd-client", "-p", "oxetcd-lease"]))
 }

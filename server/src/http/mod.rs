@@ -16,7 +16,7 @@ mod promote;
 mod raft;
 mod text;
 
-use crate::audit::{Audit, audited};
+use crate::audit::audited;
 use http::{Method, StatusCode};
 use hyper::{Request, body::Incoming};
 use oxetcd_config::Config;
@@ -24,6 +24,7 @@ use oxetcd_node::{
     Context, Credentials, Error, Node,
     peer_routes::{AUTOPILOT, LEASE_RENEW, LEASE_TIME_TO_LIVE, MEMBER_REPORT},
 };
+use oxetcd_services::Audit;
 use oxetcd_transport::server::{Account, Drained, Handler, Policy, Remote, ResponseFuture, boxed};
 use std::sync::Arc;
 use tokio::sync::Semaphore;

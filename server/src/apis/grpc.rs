@@ -1,3 +1,0 @@
-//! The gRPC services.
-
-pub(crate) use oxetcd_services::Dispatch as Services;
