@@ -131,5 +131,5 @@ pub fn keep_pending(copy: &Path, target: &Path) -> PathBuf {
 /// An SMB server refuses a rename over an open file with `EACCES`. The client then deletes the target, which
 /// takes effect only when the file is closed.
 pub fn may_have_deleted(target: &Path, error: &io::Error) -> bool {
-    error.raw_os_error() == Some(libc::EACCES) || oxetcd_space::is_on_smb(target)
+    error.raw_os_error() == Some(libc::EACCES) || oxetcd_fs::is_on_smb(target)
 }

@@ -3,12 +3,11 @@
 //! The last two need Linux, and do nothing elsewhere. A full disk is then noticed by the write itself, and
 //! data that a failed sync has lost may stay readable from the page cache.
 
-use crate::{Error, Result, os::PRIVATE_DIR_MODE, ownership::inherit_owner};
+use crate::{Error, Result, ownership::inherit_owner};
 use rustix::fs::{FlockOperation, flock};
 use std::{
-    fs::{self, File},
+    fs::File,
     io::{self, ErrorKind},
-    os::unix::fs::DirBuilderExt,
     path::{Path, PathBuf},
 };
 
@@ -21,18 +20,6 @@ pub fn from_io(error: &io::Error, path: &Path) -> Error {
 
 fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded | ErrorKind::FileTooLarge)
-}
-
-/// Creates the directory at the absolute `path` and its missing parents for their owner alone, and syncs
-/// their names. Existing directories keep their modes.
-fn create_durably(path: &Path) -> io::Result<()> {
-    let missing = path.ancestors().take_while(|dir| !dir.exists()).count();
-    fs::DirBuilder::new().recursive(true).mode(PRIVATE_DIR_MODE).create(path)?;
-    path.ancestors().skip(1).take(missing).try_for_each(|parent| match File::open(parent) {
-        // A directory without read permission cannot be opened for syncing.
-        Err(error) if error.kind() == ErrorKind::PermissionDenied => Ok(()),
-        opened => opened?.sync_all(),
-    })
 }
 
 /// An exclusive lock on an engine's directory, through its file `lock`. Dropping it also runs
@@ -50,7 +37,7 @@ impl LockedDir {
     /// [`Error::Locked`] while it is locked, by this process or another; I/O errors.
     pub fn lock(path: &Path) -> Result<Self> {
         let path = &std::path::absolute(path).map_err(|error| from_io(&error, path))?;
-        create_durably(path).map_err(|error| from_io(&error, path))?;
+        oxetcd_fs::make_dir(path).map_err(|error| from_io(&error, path))?;
         let lock_path = path.join("lock");
         let failed = |error| from_io(&error, &lock_path);
         let lock =
@@ -82,7 +69,7 @@ impl Drop for LockedDir {
 /// The bytes that may still be written to the file system of `path`; `None` if that is unknown. An engine
 /// whose library cannot recover from a full disk can use it to refuse a batch with [`Error::Full`] in time.
 pub fn free_bytes(path: &Path) -> Option<u64> {
-    oxetcd_space::free_bytes(path)
+    oxetcd_fs::free_bytes(path)
 }
 
 /// Allocates disk space for the bytes `from..end` of `file`, without changing its length. No other thread may
@@ -92,7 +79,7 @@ pub fn free_bytes(path: &Path) -> Option<u64> {
 /// When there is not enough space; a partial allocation is released. A file system without preallocation is
 /// not an error.
 pub fn reserve_space(file: &File, from: u64, end: u64) -> io::Result<()> {
-    oxetcd_space::reserve(file, from, end).or_else(|error| if is_full(&error) { Err(error) } else { Ok(()) })
+    oxetcd_fs::reserve(file, from, end).or_else(|error| if is_full(&error) { Err(error) } else { Ok(()) })
 }
 
 /// Evicts a range of `file` from the page cache, so that the next read goes to the disk. A `length` of 0

@@ -17,7 +17,6 @@
 use crate::{Error, Result, fs::from_io};
 use std::{
     fs::{self, File},
-    io,
     path::{Path, PathBuf},
     time::SystemTime,
 };
@@ -82,7 +81,9 @@ pub fn find_current(
 /// I/O errors.
 pub fn mark_replacing(successor: &Path) -> Result<()> {
     let marker = marker(successor);
-    File::create(&marker).and_then(|_| sync_parent(&marker)).map_err(|error| from_io(&error, &marker))
+    File::create(&marker)
+        .and_then(|_| oxetcd_fs::sync_name(&marker))
+        .map_err(|error| from_io(&error, &marker))
 }
 
 /// Removes the marker of [`mark_replacing`]. Call it once either generation is gone. If it fails, the next
@@ -90,7 +91,7 @@ pub fn mark_replacing(successor: &Path) -> Result<()> {
 pub fn unmark_replacing(successor: &Path) {
     let marker = marker(successor);
     // Sync the directory first, or a power cut could bring back both generations without the marker.
-    if marker.exists() && sync_parent(&marker).is_ok() {
+    if marker.exists() && oxetcd_fs::sync_name(&marker).is_ok() {
         _ = fs::remove_file(marker);
     }
 }
@@ -99,10 +100,6 @@ fn marker(successor: &Path) -> PathBuf {
     let mut path = successor.as_os_str().to_owned();
     path.push(".replacing");
     path.into()
-}
-
-fn sync_parent(path: &Path) -> io::Result<()> {
-    File::open(path.parent().unwrap_or(path))?.sync_all()
 }
 
 /// Applies the module's rules to generations in ascending order. Returns `None` if they are ambiguous.

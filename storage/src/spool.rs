@@ -52,7 +52,7 @@ impl Spool {
     #[cfg(unix)]
     pub fn check_room(&self, bytes: u64) -> io::Result<()> {
         const RESERVE_BYTES: u64 = 256 << 20;
-        if oxetcd_space::free_bytes_of(&self.file).is_some_and(|free| free < bytes + RESERVE_BYTES) {
+        if oxetcd_fs::free_bytes_of(&self.file).is_some_and(|free| free < bytes + RESERVE_BYTES) {
             return Err(io::ErrorKind::StorageFull.into());
         }
         Ok(())

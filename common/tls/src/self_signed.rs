@@ -6,8 +6,6 @@ use rcgen::{
 };
 use std::{
     fs, io,
-    io::Write,
-    os::unix::fs::{DirBuilderExt, OpenOptionsExt},
     path::{Path, PathBuf},
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
@@ -30,7 +28,7 @@ pub fn self_signed(dir: &Path, hosts: &[String], years: u64) -> Result<(PathBuf,
     }
     let failed = |path: &Path, error: io::Error| TlsError::Read { path: path.to_owned(), error };
     let made = |error: rcgen::Error| TlsError::Settings(format!("cannot generate cert: {error}"));
-    fs::DirBuilder::new().recursive(true).mode(0o700).create(dir).map_err(|error| failed(dir, error))?;
+    oxetcd_fs::make_dir(dir).map_err(|error| failed(dir, error))?;
     let mut params = CertificateParams::new(hosts.to_vec()).map_err(made)?;
     let mut name = DistinguishedName::new();
     name.push(DnType::OrganizationName, "etcd");
@@ -47,11 +45,13 @@ pub fn self_signed(dir: &Path, hosts: &[String], years: u64) -> Result<(PathBuf,
     tracing::warn!(years, "automatically generate certificates");
     // The certificate is removed first and written last, so that a crash cannot leave it beside another key.
     if fs::remove_file(&cert_path).is_ok() {
-        sync_parent(&cert_path);
+        oxetcd_fs::sync_dir(dir).map_err(|error| failed(dir, error))?;
     }
-    write_atomically(&key_path, &key.serialize_pem(), 0o600).map_err(|error| failed(&key_path, error))?;
+    oxetcd_fs::replace(&key_path, key.serialize_pem().as_bytes(), 0o600)
+        .map_err(|error| failed(&key_path, error))?;
     tracing::info!(path = %key_path.display(), "created key file");
-    write_atomically(&cert_path, &cert.pem(), 0o644).map_err(|error| failed(&cert_path, error))?;
+    oxetcd_fs::replace(&cert_path, cert.pem().as_bytes(), 0o644)
+        .map_err(|error| failed(&cert_path, error))?;
     tracing::info!(path = %cert_path.display(), "created cert file");
     Ok((cert_path, key_path))
 }
@@ -61,22 +61,4 @@ fn is_blank(path: &Path) -> bool {
     oxetcd_gotext::input::Limit::Certificates
         .read_file(path)
         .is_ok_and(|bytes| bytes.iter().all(|byte| *byte == 0 || byte.is_ascii_whitespace()))
-}
-
-/// Replaces `path` by a complete, synced file.
-fn write_atomically(path: &Path, text: &str, mode: u32) -> io::Result<()> {
-    let temporary = path.with_extension("pem.tmp");
-    // A crash may have left the temporary file behind.
-    let _ = fs::remove_file(&temporary);
-    let mut file = fs::File::options().write(true).create_new(true).mode(mode).open(&temporary)?;
-    file.write_all(text.as_bytes())?;
-    file.sync_all()?;
-    fs::rename(&temporary, path)?;
-    sync_parent(path);
-    Ok(())
-}
-
-/// Syncs the directory of `path`, if the file system can. A file whose name is lost is generated again.
-fn sync_parent(path: &Path) {
-    let _ = path.parent().map(|dir| fs::File::open(dir)?.sync_all());
 }

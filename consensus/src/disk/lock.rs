@@ -52,7 +52,7 @@ pub(super) fn take(mut file: File) -> io::Result<Locked> {
             Err((returned, Errno::EWOULDBLOCK)) if attempts < ATTEMPTS => file = returned,
             Err((returned, errno)) => {
                 range::release(&returned);
-                if oxetcd_space::is_file_on_smb(&returned) {
+                if oxetcd_fs::is_file_on_smb(&returned) {
                     return Err(io::Error::other(
                         "SMB shares are not supported; use a local file system or NFS",
                     ));

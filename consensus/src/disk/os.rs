@@ -130,11 +130,11 @@ impl DiskFile for OsFile {
     }
 
     fn allocate(&mut self, len: u64) -> io::Result<()> {
-        oxetcd_space::extend(self.file(), len)
+        oxetcd_fs::extend(self.file(), len)
     }
 
     fn check_spare(&self, len: u64) -> io::Result<()> {
-        oxetcd_space::check_spare(self.file(), 0, len)
+        oxetcd_fs::check_spare(self.file(), 0, len)
     }
 
     fn len(&self) -> io::Result<u64> {

@@ -22,7 +22,7 @@ pub(crate) fn save(checkpoint: &dyn Checkpoint, path: &Path) -> Result<()> {
         let temporary = temporary::create(dir)?;
         write(checkpoint, temporary.as_file())?;
         temporary::rename(temporary, &path)?;
-        File::open(dir)?.sync_all()
+        oxetcd_fs::sync_dir(dir)
     };
     save().map_err(|error| failed(path, error))
 }

@@ -17,7 +17,7 @@
 //! If the records differ from the checksum, the file is renamed to [`Finding::ChecksumMismatch`]. Each startup
 //! then verifies the records before it serves. Deleting that file thus accepts the records as they are.
 
-use crate::{Finding, marker::clear_file, sync_name};
+use crate::{Finding, marker::clear_file};
 use oxetcd_api::Revision;
 use oxetcd_machine::meta;
 use oxetcd_mvcc::{Store, internal::finished_compaction};
@@ -114,8 +114,7 @@ impl ChecksumFile {
         let file = self.file.as_ref().filter(|file| inode(file.metadata()) == inode(path.metadata()));
         if let Some(file) = file.filter(|_| !finding.exists()) {
             file.sync_all()?;
-            fs::rename(&path, &finding)?;
-            sync_name(&finding)?;
+            oxetcd_fs::rename(&path, &finding)?;
         }
         Ok(())
     }

@@ -147,8 +147,7 @@ impl Conversion<'_> {
     }
 
     fn check_space(&self, needed_bytes: u64) -> Result<(), DatadirError> {
-        if let Some(free_bytes) = oxetcd_space::free_bytes(self.snap_dir).filter(|free| *free < needed_bytes)
-        {
+        if let Some(free_bytes) = oxetcd_fs::free_bytes(self.snap_dir).filter(|free| *free < needed_bytes) {
             return Err(DatadirError::NoSpace { path: self.snap_dir.to_owned(), needed_bytes, free_bytes });
         }
         Ok(())

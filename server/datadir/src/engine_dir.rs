@@ -161,7 +161,7 @@ impl EngineDir {
         let first = self.snap_dir.join(if self.is_in_place() { DATABASE } else { &self.name });
         let opened = self.open_at(&generations.pop().unwrap_or(first))?;
         // The directory entry may not be durable yet, and the WAL is about to be trimmed in reliance on it.
-        sync_dir(&self.snap_dir)
+        oxetcd_fs::sync_dir(&self.snap_dir)
             .map_err(|source| DatadirError::Sync { path: self.snap_dir.clone(), source })?;
         self.remove_unfinished()?;
         for path in generations {
@@ -236,7 +236,7 @@ impl EngineDir {
     pub(crate) fn set_aside(&self, generation: &Path) -> io::Result<PathBuf> {
         let temporary = self.temporary(&self.name);
         remove(&temporary)?;
-        fs::rename(generation, &temporary).and_then(|()| sync_dir(&self.snap_dir))?;
+        oxetcd_fs::rename(generation, &temporary)?;
         Ok(temporary)
     }
 
@@ -285,7 +285,8 @@ impl EngineDir {
             let index = newest.map_or(index, |newest| index.max(newest.saturating_add(1)));
             let path = self.snap_dir.join(format!("{}.{index:016x}", self.name));
             fs::rename(&temporary, &path).map_err(failed)?;
-            let opened = sync_dir(&self.snap_dir).map_err(failed).and_then(|()| self.open_at(&path));
+            let opened =
+                oxetcd_fs::sync_dir(&self.snap_dir).map_err(failed).and_then(|()| self.open_at(&path));
             Ok(opened.inspect_err(|_| drop(self.discard(&path)))?)
         });
         // Anything that cannot be removed now is removed at the next start.
@@ -299,7 +300,7 @@ impl EngineDir {
     fn open_at(&self, path: &Path) -> Result<Opened, DatadirError> {
         let name = &self.name;
         let opened = match &self.factory {
-            Some(factory) => crate::make_dir(path).map_err(Into::into).and_then(|()| factory.open(path)),
+            Some(factory) => oxetcd_fs::make_dir(path).map_err(Into::into).and_then(|()| factory.open(path)),
             None => open_compiled(name, path, self.options, self.tuning)
                 .ok_or_else(|| DatadirError::EngineNotCompiled { name: name.clone() })?,
         };
@@ -354,10 +355,6 @@ pub fn remove(dir: &Path) -> io::Result<()> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         done => done,
     }
-}
-
-fn sync_dir(dir: &Path) -> io::Result<()> {
-    File::open(dir)?.sync_all()
 }
 
 #[cfg(test)]

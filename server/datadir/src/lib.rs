@@ -58,7 +58,6 @@ pub use backup::Backup;
 pub use checksum::verify_checksum;
 pub use conf_state::{decode_conf_state, encode_state};
 pub use convert::{Converted, convert_engine};
-pub use dirs::{make_dir, sync_name};
 pub use engine::{EngineOptions, validate_engine};
 pub use engine::{record_footprint, reserve_bytes};
 pub use engine_dir::{EngineDir, Opened, remove};

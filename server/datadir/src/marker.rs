@@ -5,7 +5,7 @@
 //! join with its bad data. So a refusal leaves a marker, a file whose existence is the record. Unlike a
 //! [`Finding`](crate::Finding), a marker does not say that the data are damaged.
 
-use crate::sync_name;
+use oxetcd_fs::sync_name;
 use std::{
     fs::{self, File},
     io::{self, ErrorKind, Write},

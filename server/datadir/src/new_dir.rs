@@ -11,11 +11,10 @@
 use crate::{
     DatadirError, Marker, OwnershipError,
     dirs::LOST_AND_FOUND,
-    make_dir,
     ownership::{Depth, change_owner, warn_if_refused},
-    sync_name,
 };
 use oxetcd_consensus::{OsDisk, Wal, WalOptions};
+use oxetcd_fs::{make_dir, sync_name};
 use oxetcd_storage::internal::Ownership;
 use rustix::{
     fs::{FlockOperation, flock},

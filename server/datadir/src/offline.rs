@@ -160,7 +160,7 @@ fn newest_snapshot(snap_dir: &Path) -> Result<u64, DatadirError> {
 /// When it is locked or damaged, is on an SMB share, or cannot be written.
 fn rewrite(path: &Path, wait: Duration, progress: &mut Progress<'_>) -> Result<(), DatadirError> {
     // The lock keeps the file open, and SMB cannot rename over an open file.
-    if oxetcd_space::is_on_smb(path) {
+    if oxetcd_fs::is_on_smb(path) {
         return Err(crate::ReplaceError::Smb(path.to_owned()).into());
     }
     let damaged = DatadirError::in_database(path);

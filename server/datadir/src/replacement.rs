@@ -9,7 +9,8 @@
 //! * In a shared directory such as `/tmp`, another user's file or link is replaced without any of that:
 //!   anybody could have put it there.
 
-use crate::{DatadirError, ReplaceError, dirs::is_mount_point, sync_name};
+use crate::{DatadirError, ReplaceError, dirs::is_mount_point};
+use oxetcd_fs::sync_name;
 use oxetcd_storage::internal::{Ownership, engine_dir};
 use rustix::{
     fs::{FlockOperation, Mode, OFlags, flock},

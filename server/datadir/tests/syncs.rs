@@ -3,7 +3,8 @@
 
 mod smb;
 
-use oxetcd_datadir::{Finding, Marker, make_dir, replace_file};
+use oxetcd_datadir::{Finding, Marker, replace_file};
+use oxetcd_fs::make_dir;
 use oxetcd_testkit::syncs::{Trace, step};
 use std::io::Write as _;
 

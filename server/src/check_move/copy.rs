@@ -12,7 +12,7 @@ use oxetcd_api::etcdserverpb::Metadata;
 use oxetcd_config::Config;
 use oxetcd_consensus::{OsDisk, SnapStore, Wal, WalError, internal::WalEntries};
 use oxetcd_datadir::{EngineDir, Offline, read_applied_index};
-use oxetcd_pace::SyncPace;
+use oxetcd_fs::SyncPace;
 use oxetcd_storage_bolt::internal::checksum::{self, Verdict, Verifier};
 use prost::Message as _;
 use std::{
@@ -104,7 +104,7 @@ impl MemberDirs {
             let database = copy.database();
             tokio::select! {
                 biased;
-                shortage = disk_shortage(|| oxetcd_space::free_bytes(&self.snap_dir)) => return Err(shortage),
+                shortage = disk_shortage(|| oxetcd_fs::free_bytes(&self.snap_dir)) => return Err(shortage),
                 fetched = live.within_quota(download(live, &database)) => fetched?,
             }
             let buffer = Offline::File(copy.database()).open_buffer(Duration::ZERO);

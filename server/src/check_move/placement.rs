@@ -31,9 +31,7 @@ pub(super) fn examine(member: &MemberDirs, config: &Config, process: Option<&Pro
         );
     }
     // The copy is opened on another file system, so it shows nothing of this.
-    if let Some(dir) =
-        [&member.snap_dir, &member.wal_dir].into_iter().find(|dir| oxetcd_space::is_on_smb(dir))
-    {
+    if let Some(dir) = [&member.snap_dir, &member.wal_dir].into_iter().find(|dir| oxetcd_fs::is_on_smb(dir)) {
         add(
             format!(
                 "{} is on an SMB share, where oxetcd does not start with the usual mount options",

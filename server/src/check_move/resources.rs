@@ -69,7 +69,7 @@ pub(super) fn examine_member_disks(
         [(&member.snap_dir, sizes.rewritten_bytes + sizes.loaded_bytes), (&member.wal_dir, 0)]
     {
         let needed_bytes = written_bytes + SEGMENTS_BYTES;
-        if let Some(free_bytes) = oxetcd_space::free_bytes(dir).filter(|free| *free < needed_bytes) {
+        if let Some(free_bytes) = oxetcd_fs::free_bytes(dir).filter(|free| *free < needed_bytes) {
             let summary = format!(
                 "startup may need {} MiB in {}, and {} MiB are free",
                 needed_bytes >> 20,
@@ -120,8 +120,7 @@ impl Resources {
         let Sizes { file_bytes, used_bytes, rewritten_bytes, loaded_bytes } = Sizes::of(member, live, config);
         let copy_bytes = file_bytes + rewritten_bytes + member.raft_bytes()? + SEGMENTS_BYTES;
         let needed_bytes = copy_bytes + self.spared_bytes;
-        if let Some(free_bytes) = oxetcd_space::free_bytes(&self.scratch).filter(|free| *free < needed_bytes)
-        {
+        if let Some(free_bytes) = oxetcd_fs::free_bytes(&self.scratch).filter(|free| *free < needed_bytes) {
             return Err(Obstacle::Space { needed_bytes, free_bytes });
         }
         let is_in_memory =
@@ -142,7 +141,7 @@ impl Resources {
             if free_memory_bytes().is_some_and(|free| free < RESERVE_BYTES) {
                 return Obstacle::RunningOut("memory");
             }
-            if oxetcd_space::free_bytes(&self.scratch).is_some_and(|free| free < self.spared_bytes) {
+            if oxetcd_fs::free_bytes(&self.scratch).is_some_and(|free| free < self.spared_bytes) {
                 return Obstacle::RunningOut("disk space");
             }
         }

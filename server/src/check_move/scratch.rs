@@ -58,7 +58,7 @@ impl Scratch {
         let copy = MemberDirs::at(&self.path);
         for dir in [&copy.snap_dir, &copy.wal_dir] {
             drop(oxetcd_storage::UnlinkedFile::unlink_all(dir));
-            oxetcd_datadir::make_dir(dir).map_err(Obstacle::writing(dir))?;
+            oxetcd_fs::make_dir(dir).map_err(Obstacle::writing(dir))?;
         }
         Ok(copy)
     }

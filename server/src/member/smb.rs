@@ -13,9 +13,8 @@ pub(super) fn warn(config: &Config) -> Option<PathBuf> {
     }
     let member = &config.member;
     let wal_dir = member.wal_dir.clone().unwrap_or_else(|| member.data_dir.join("member/wal"));
-    let dir = [member.data_dir.join("member/snap"), wal_dir]
-        .into_iter()
-        .find(|dir| oxetcd_space::is_on_smb(dir))?;
+    let dir =
+        [member.data_dir.join("member/snap"), wal_dir].into_iter().find(|dir| oxetcd_fs::is_on_smb(dir))?;
     tracing::warn!(dir = %dir.display(), "the data is on an SMB share, which is not supported; use a local file system or NFS");
     Some(dir)
 }

@@ -35,7 +35,7 @@ impl OnSmallDisk {
     }
 
     fn leave_free(&self, bytes: u64) {
-        let free_bytes = oxetcd_space::free_bytes(&self.disk).expect("a size");
+        let free_bytes = oxetcd_fs::free_bytes(&self.disk).expect("a size");
         fs::write(self.disk.join("filler"), vec![0; (free_bytes - bytes) as usize]).expect("written");
     }
 }

@@ -118,8 +118,8 @@ async fn a_compaction_on_a_tight_disk_waits_for_the_check_after_a_restart()
     let server = Server::start_after(&setup, &data, &[]);
     control.reached("beforeIndexCacheCheck").await;
     let root = format!("/proc/{}/root{}", server.pid(), disk.path().display());
-    let free_bytes = oxetcd_space::free_bytes(root.as_ref()).ok_or("the free space is unknown")?;
-    oxetcd_space::extend(&fs::File::create(format!("{root}/filler"))?, free_bytes - (32 << 20))?;
+    let free_bytes = oxetcd_fs::free_bytes(root.as_ref()).ok_or("the free space is unknown")?;
+    oxetcd_fs::extend(&fs::File::create(format!("{root}/filler"))?, free_bytes - (32 << 20))?;
 
     Client::connect([server.url()], None).await?.compact(10, None).await?;
     server.wait_for_log("the compaction waits");

@@ -20,12 +20,12 @@ fn ext4() -> Option<Disk> {
 
 /// Rounded, because extent trees and directories take a few blocks.
 fn free_mib(disk: &Disk) -> u64 {
-    (oxetcd_space::free_bytes(&disk.path()).unwrap() + MIB / 2) / MIB
+    (oxetcd_fs::free_bytes(&disk.path()).unwrap() + MIB / 2) / MIB
 }
 
 fn leave_free(disk: &Disk, mib: u64) {
     let ballast = File::create_new(disk.path().join("ballast")).unwrap();
-    oxetcd_space::extend(&ballast, oxetcd_space::free_bytes(&disk.path()).unwrap() - mib * MIB).unwrap();
+    oxetcd_fs::extend(&ballast, oxetcd_fs::free_bytes(&disk.path()).unwrap() - mib * MIB).unwrap();
 }
 
 #[test]

@@ -6,7 +6,7 @@ use crate::{
     raw::{self, ReadTxn},
 };
 use lmdb::Error as Code;
-use oxetcd_pace::SyncPace;
+use oxetcd_fs::SyncPace;
 use oxetcd_storage::Result;
 
 /// Bytes of records per write transaction. LMDB keeps the memory of its dirty pages until it is closed.

@@ -122,8 +122,7 @@ impl Dir {
         }
         let publish = || {
             fs::rename(readers_path(&from), readers_path(&to))?;
-            fs::rename(&from, &to)?;
-            File::open(&self.path)?.sync_all()
+            oxetcd_fs::rename(&from, &to)
         };
         publish().map_err(|error| {
             // Remove the new file, or the next open would prefer it and lose later commits to the old

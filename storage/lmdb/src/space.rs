@@ -16,7 +16,7 @@
 //! anything is written.
 
 use crate::{env::Env, error::from_io};
-use oxetcd_space::{check_spare, free_bytes_of};
+use oxetcd_fs::{check_spare, free_bytes_of};
 use oxetcd_storage::{Batch, Error, Result, fs::reserve_space};
 use std::{
     fs::{File, OpenOptions},

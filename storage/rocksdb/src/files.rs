@@ -54,12 +54,9 @@ impl Dir {
         create_private_dir(&temporary).map_err(failed)?;
         make(&temporary)?;
         let publish = || {
-            let mut format = File::create_new(temporary.join("format"))?;
-            format.write_all(FORMAT.as_bytes())?;
-            format.sync_all()?;
-            File::open(&temporary)?.sync_all()?;
-            fs::rename(&temporary, &path)?;
-            File::open(&self.path)?.sync_all()
+            oxetcd_fs::create_synced(&temporary.join("format"), FORMAT.as_bytes(), 0o666)?;
+            oxetcd_fs::sync_dir(&temporary)?;
+            oxetcd_fs::rename(&temporary, &path)
         };
         publish().map_err(failed)?;
         Ok(path)

@@ -66,7 +66,7 @@ impl Space<'_> {
     }
 
     fn left_on_device(&self) -> u64 {
-        oxetcd_space::free_bytes(self.path).unwrap_or(u64::MAX)
+        oxetcd_fs::free_bytes(self.path).unwrap_or(u64::MAX)
     }
 
     /// The space left under `RLIMIT_FSIZE`. A compaction may merge everything into one file.

@@ -13,7 +13,7 @@ use crate::{
     undo::View,
 };
 use bytes::Bytes;
-use oxetcd_pace::SyncPace;
+use oxetcd_fs::SyncPace;
 use oxetcd_storage::{
     Batch, Checkpoint, DefragBacklog, Durability, Engine, Result, Size, Table, Visit, catch_up,
 };

@@ -87,14 +87,11 @@ impl Dir {
             for (name, text) in
                 [(MAKING, ""), (FORMAT_FILE, FORMAT), (GENERATION_FILE, &generation.to_string())]
             {
-                let mut file = File::create_new(temporary.join(name))?;
-                file.write_all(text.as_bytes())?;
-                file.sync_all()?;
+                oxetcd_fs::create_synced(&temporary.join(name), text.as_bytes(), 0o666)?;
             }
-            File::open(&temporary)?.sync_all()?;
+            oxetcd_fs::sync_dir(&temporary)?;
             // The rename ensures that the directory never exists without its marker.
-            fs::rename(&temporary, &path)?;
-            File::open(&self.path)?.sync_all()
+            oxetcd_fs::rename(&temporary, &path)
         };
         make().map_err(|error| from_io(&error, &path))?;
         Ok(path)
@@ -110,9 +107,9 @@ impl Dir {
             copy_tree_ownership(&self.db_path(generation - 1), &path)?;
             inherit_owner(&self.path)?;
             sync_tree(&path.join(JOURNAL), &|_| {})?;
-            File::open(&path)?.sync_all()?;
+            oxetcd_fs::sync_dir(&path)?;
             fs::remove_file(path.join(MAKING))?;
-            File::open(&path)?.sync_all()
+            oxetcd_fs::sync_dir(&path)
         };
         finish().map_err(|error| from_io(&error, &path))
     }
@@ -138,7 +135,7 @@ impl Dir {
     pub(crate) fn retire(&self, generation: u64) {
         let path = self.db_path(generation);
         // A failure loses no data: at worst, the open after a crash cannot tell which generation is current.
-        let _ = File::create(path.join(MAKING)).and_then(|_| File::open(&path)?.sync_all());
+        let _ = File::create(path.join(MAKING)).and_then(|_| oxetcd_fs::sync_dir(&path));
     }
 
     /// Removes the marker that says `generation` replaces its predecessor, unless both are still complete

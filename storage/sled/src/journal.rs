@@ -135,7 +135,7 @@ impl Journal {
         // second attempt can succeed.
         let finished = renamed
             .or_else(|_| fs::rename(&temporary, &self.path))
-            .and_then(|()| File::open(self.path.with_file_name("."))?.sync_all());
+            .and_then(|()| oxetcd_fs::sync_name(&self.path));
         // The error is never `Error::Full`, which would tell the caller that the old journal is intact.
         finished.map_err(|error| {
             let temporary = temporary.display();

@@ -37,7 +37,7 @@ pub(crate) fn check(store: &Store, batch: &Batch, max_bytes: Option<u64>) -> Res
         let limit = max_bytes.unwrap_or_default();
         return Err(Error::Full(format!("{}: the limit of {limit} bytes is reached", path.display())));
     }
-    let space = oxetcd_space::free_bytes(path).unwrap_or(u64::MAX);
+    let space = oxetcd_fs::free_bytes(path).unwrap_or(u64::MAX);
     let space = match getrlimit(Resource::Fsize).current {
         Some(limit) => space.min(limit.saturating_sub(size)),
         None => space,

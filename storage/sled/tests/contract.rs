@@ -258,9 +258,9 @@ fn long_values_are_deleted_on_a_tight_disk_without_a_failed_write() {
         engine.commit(Batch::new().put(Table::Key, vec![number], value), Durability::Buffered).expect("put");
         deletions.delete(Table::Key, vec![number]);
     }
-    let free_bytes = oxetcd_space::free_bytes(&disk).expect("the free space is known");
+    let free_bytes = oxetcd_fs::free_bytes(&disk).expect("the free space is known");
     let ballast = File::create(disk.join("ballast")).expect("created");
-    oxetcd_space::extend(&ballast, free_bytes - (12 << 20)).expect("extended");
+    oxetcd_fs::extend(&ballast, free_bytes - (12 << 20)).expect("extended");
     let commit = |batch: &Batch| engine.commit(batch, Durability::Buffered);
     assert!(matches!(commit(&deletions), Err(Error::Full(_))));
     oxetcd_storage::internal::commit_in_pieces(&deletions, &commit).expect("smaller batches fit");

@@ -114,7 +114,7 @@ pub(super) fn fill_up_during_backup<S: Subject>(subject: &S, dir: &Path) {
     let refused = commit_until_full(subject, &engine, &mut model, 1, alternating).expect(NEVER_FULL);
     Model::read(&engine).assert_is(&model, "after a refused batch beside a checkpoint");
     // An engine that has refused the batch before the disk was full may have a size limit of its own.
-    let may_have_limit = oxetcd_space::free_bytes(dir).is_some_and(|free_bytes| free_bytes > 1 << 20);
+    let may_have_limit = oxetcd_fs::free_bytes(dir).is_some_and(|free_bytes| free_bytes > 1 << 20);
     fs::remove_file(ballast).expect("remove");
     let next = batch(refused, 500);
     match engine.commit(&next, Durability::Buffered) {

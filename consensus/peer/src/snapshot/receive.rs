@@ -103,7 +103,7 @@ where
         return Err(ReceiveError::WrongType);
     }
     let path = accept(&message)?;
-    if let Some((needed_bytes, free_bytes)) = announced.zip(path.parent().and_then(oxetcd_space::free_bytes))
+    if let Some((needed_bytes, free_bytes)) = announced.zip(path.parent().and_then(oxetcd_fs::free_bytes))
         && needed_bytes > free_bytes
     {
         return Err(ReceiveError::NoRoom { needed_bytes, free_bytes });

@@ -79,8 +79,7 @@ pub(super) fn restore(
     let written = export.write(export.plan()?, Appender::new(Cancellable { file, store }));
     store.check_cancelled()?;
     let file = written?.finish().map_err(failed)?.file;
-    file.get_ref().sync_all().and_then(|()| fs::rename(&snapshot, output)).map_err(failed)?;
-    File::open(directory).and_then(|directory| directory.sync_all()).map_err(failed)?;
+    file.get_ref().sync_all().and_then(|()| oxetcd_fs::rename(&snapshot, output)).map_err(failed)?;
     Ok(replay.cursor)
 }
 

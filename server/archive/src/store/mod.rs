@@ -287,7 +287,7 @@ impl Store {
     fn prepare(&self) -> Result<(), Error> {
         let Some(directory) = &self.directory else { return Ok(()) };
         let root = directory.join(ROOT);
-        self.file_call(move || oxetcd_datadir::make_dir(&root))
+        self.file_call(move || oxetcd_fs::make_dir(&root))
     }
 
     /// Uploads an object. If that fails and the other writer succeeds, later uploads try that one first.

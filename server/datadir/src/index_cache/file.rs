@@ -11,8 +11,8 @@
 
 use bytes::Buf;
 use crc32c::{crc32c, crc32c_append};
+use oxetcd_fs::SyncPace;
 use oxetcd_mvcc::internal::index_cache::{CachedIndex, Coverage};
-use oxetcd_pace::SyncPace;
 use std::{
     fs::File,
     io::{self, BufReader, ErrorKind, Read},
@@ -138,7 +138,7 @@ impl SegmentWriter {
     /// member.
     pub(super) fn block(&mut self, block: &[u8], engine_reserve_bytes: u64) -> io::Result<()> {
         let spare_bytes = SPARE_BYTES + engine_reserve_bytes;
-        if oxetcd_space::free_bytes_of(&self.file).is_some_and(|free| free < spare_bytes) {
+        if oxetcd_fs::free_bytes_of(&self.file).is_some_and(|free| free < spare_bytes) {
             let message = format!("the disk has less than {} MiB free", spare_bytes >> 20);
             return Err(io::Error::new(ErrorKind::StorageFull, message));
         }
@@ -177,7 +177,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let mut writer = SegmentWriter::create(&dir.path().join("cache")).unwrap();
         writer.block(b"fits", 0).unwrap();
-        let free_bytes = oxetcd_space::free_bytes_of(&writer.file).unwrap();
+        let free_bytes = oxetcd_fs::free_bytes_of(&writer.file).unwrap();
         assert_eq!(writer.block(b"does not", 2 * free_bytes).unwrap_err().kind(), ErrorKind::StorageFull);
     }
 }

@@ -80,7 +80,7 @@ impl IndexCache {
     pub(crate) fn allows_resuming(&self, database: &Path) -> bool {
         let has_room = |file: File| {
             let needed_bytes = SPARE_BYTES + file.metadata()?.len() / 16;
-            Ok(oxetcd_space::free_bytes_of(&file).is_none_or(|free| free >= needed_bytes))
+            Ok(oxetcd_fs::free_bytes_of(&file).is_none_or(|free| free >= needed_bytes))
         };
         self.exists() && (self.is_evidence() || File::open(database).and_then(has_room).unwrap_or(false))
     }
@@ -206,7 +206,7 @@ impl IndexCache {
             self.write(SegmentWriter::create(&temporary)?, None, store, lease_of).and_then(|is_written| {
                 if is_written {
                     fs::rename(&temporary, &self.path)?;
-                    crate::sync_name(&self.path)?;
+                    oxetcd_fs::sync_name(&self.path)?;
                     CodePath::CacheWritten.taken();
                 }
                 Ok(is_written)

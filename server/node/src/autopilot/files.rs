@@ -9,10 +9,9 @@ use crate::{DataError, FatalError, bootstrap::Booted};
 use oxetcd_autopilot::{Files, Record, WAL_BYTES};
 use oxetcd_config::Config;
 use oxetcd_consensus::{Disk, OsDisk, Wal, WalError};
-use oxetcd_datadir::{make_dir, sync_name};
+use oxetcd_fs::{make_dir, sync_name};
 use std::{
-    fs::{self, File},
-    io::{self, Write},
+    fs, io,
     os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
 };
@@ -102,12 +101,7 @@ impl MemberFiles {
                 return Ok(());
             }
             make_dir(&self.member_dir)?;
-            let temporary = self.record.with_extension("tmp");
-            let mut file = File::create(&temporary)?;
-            file.write_all(&bytes)?;
-            file.sync_all()?;
-            fs::rename(temporary, &self.record)?;
-            sync_name(&self.record)
+            oxetcd_fs::replace(&self.record, &bytes, 0o666)
         };
         save().map_err(failed(&self.record))
     }
@@ -135,9 +129,9 @@ impl MemberFiles {
     /// The free bytes on the database's volume. If the WAL's volume has no room for a new WAL, returns the
     /// free bytes there instead. Unknown space counts as unlimited.
     fn free_bytes(&self) -> u64 {
-        oxetcd_space::free_bytes(&self.wal_dir)
+        oxetcd_fs::free_bytes(&self.wal_dir)
             .filter(|bytes| *bytes < WAL_BYTES)
-            .or_else(|| oxetcd_space::free_bytes(&self.member_dir))
+            .or_else(|| oxetcd_fs::free_bytes(&self.member_dir))
             .unwrap_or(u64::MAX)
     }
 
@@ -175,8 +169,8 @@ impl MemberFiles {
         moves.extend(self.snap_dir.exists().then(|| (self.snap_dir.clone(), aside.clone())));
         for (from, dir) in moves {
             let to = dir.join(from.file_name().unwrap_or_default());
-            let moved = make_dir(&dir).and_then(|()| fs::rename(&from, &to));
-            moved.and_then(|()| sync_name(&to)).and_then(|()| sync_name(&from)).map_err(failed(&from))?;
+            let moved = make_dir(&dir).and_then(|()| oxetcd_fs::rename(&from, &to));
+            moved.and_then(|()| sync_name(&from)).map_err(failed(&from))?;
         }
         Ok(aside)
     }

@@ -6,7 +6,8 @@
 use crate::EarlierData;
 use oxetcd_archive::Store;
 use oxetcd_config::Config;
-use oxetcd_datadir::{Marker, make_dir};
+use oxetcd_datadir::Marker;
+use oxetcd_fs::make_dir;
 use std::{path::Path, time::Duration};
 
 /// An archive that does not answer within this time shows nothing. It must not keep a new cluster from starting.

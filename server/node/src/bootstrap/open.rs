@@ -469,6 +469,5 @@ pub(super) fn check_wal_reaches_applied(last: u64, applied: u64, wal_dir: &Path)
 }
 
 pub(super) fn make_dir(dir: &Path) -> Result<(), FatalError> {
-    oxetcd_datadir::make_dir(dir)
-        .map_err(|source| DataError::CreateDir { dir: dir.to_owned(), source }.into())
+    oxetcd_fs::make_dir(dir).map_err(|source| DataError::CreateDir { dir: dir.to_owned(), source }.into())
 }

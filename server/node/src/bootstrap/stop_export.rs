@@ -119,7 +119,7 @@ impl StopExport {
     }
 
     fn check_space(&self, path: &Path, needed: u64) -> Result<(), FatalError> {
-        match oxetcd_space::free_bytes(self.snap_dir.path()).filter(|free| *free < needed) {
+        match oxetcd_fs::free_bytes(self.snap_dir.path()).filter(|free| *free < needed) {
             Some(free) => Err(DataError::ExportNoSpace { path: path.to_owned(), needed, free }.into()),
             None => Ok(()),
         }

@@ -19,7 +19,8 @@ use crate::{
 };
 use oxetcd_config::{ClusterState, Config, DnsRetry, Url};
 use oxetcd_consensus::{OsDisk, Wal};
-use oxetcd_datadir::{Marker, checksum_file, make_dir};
+use oxetcd_datadir::{Marker, checksum_file};
+use oxetcd_fs::make_dir;
 use oxetcd_gate::{
     Refusal,
     boot::{self, Memory},

@@ -14,7 +14,8 @@ use crate::{
 use futures::{StreamExt, stream::FuturesUnordered};
 use http::StatusCode;
 use oxetcd_config::Config;
-use oxetcd_datadir::{Marker, make_dir};
+use oxetcd_datadir::Marker;
+use oxetcd_fs::make_dir;
 use oxetcd_machine::Member;
 
 /// What decides whether this member may propose the cluster's first v2 write.

@@ -148,7 +148,7 @@ impl Database {
 
     /// The free space in the data directory, or `None` on an external database.
     pub(crate) fn free_disk_bytes(&self) -> Option<u64> {
-        oxetcd_space::free_bytes(self.dir()?)
+        oxetcd_fs::free_bytes(self.dir()?)
     }
 
     /// The engine's size as of its last commit.

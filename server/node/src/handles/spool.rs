@@ -61,7 +61,7 @@ mod tests {
     fn spools_leave_half_of_the_free_space() -> io::Result<()> {
         let dir = tempfile::tempdir()?;
         let all_bytes = Arc::default();
-        let free_bytes = oxetcd_space::free_bytes(dir.path()).expect("a file system with a size");
+        let free_bytes = oxetcd_fs::free_bytes(dir.path()).expect("a file system with a size");
         let third = usize::try_from(free_bytes / 3).unwrap_or(usize::MAX);
         let create = |len| Spool::create(dir.path(), len, &all_bytes);
         assert!(create(2 * third).is_err_and(|error| error.kind() == io::ErrorKind::StorageFull));

@@ -127,7 +127,7 @@ fn remove_gradually(path: &Path) -> io::Result<()> {
         UnlinkedFile::unlink_all(path)
     };
     oxetcd_datadir::remove(path)?;
-    oxetcd_datadir::sync_name(path)
+    oxetcd_fs::sync_name(path)
 }
 
 #[cfg(test)]

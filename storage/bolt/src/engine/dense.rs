@@ -1,7 +1,7 @@
 //! Writes files without free pages: an empty database, or a defragmented copy.
 
 use crate::{LockedFile, Reader, Result, SeekWriter};
-use oxetcd_pace::SyncPace;
+use oxetcd_fs::SyncPace;
 use oxetcd_storage::Table;
 use std::{
     collections::BTreeSet,

@@ -117,7 +117,7 @@ impl Name {
         let pending = engine_dir::keep_pending(from, &target);
         // SMB refuses only a rename over an open file, so it allows this one. If this one has failed too, on
         // a local file system, some policy forbids all renames, and the old file was never in danger.
-        let is_refused_locally = pending == from && !oxetcd_space::is_on_smb(&target);
+        let is_refused_locally = pending == from && !oxetcd_fs::is_on_smb(&target);
         if !has_lost_name && (is_refused_locally || !remove_original(&target, &pending)) {
             return Err(error);
         }
@@ -239,7 +239,7 @@ impl Name {
     pub(super) fn sync(&self) -> io::Result<()> {
         let target = self.target();
         if target != self.path {
-            File::open(parent(&target))?.sync_all()?;
+            oxetcd_fs::sync_name(&target)?;
         }
         self.dir.sync_all()
     }

@@ -9,7 +9,7 @@
 //! precedes the meta page.
 
 use crate::{Result, checksum::has_trailer};
-use oxetcd_space::check_spare;
+use oxetcd_fs::check_spare;
 use oxetcd_storage::fs::reserve_space;
 use std::fs::File;
 

@@ -30,7 +30,7 @@ impl WalSpace {
 
     /// The most bytes of entries to keep for followers, given the disk's current free space.
     pub(super) fn limit_bytes(&self, database_bytes: u64) -> u64 {
-        let free_bytes = oxetcd_space::free_bytes(&self.dir).unwrap_or(u64::MAX);
+        let free_bytes = oxetcd_fs::free_bytes(&self.dir).unwrap_or(u64::MAX);
         limit_bytes(database_bytes, free_bytes.saturating_add(self.entries.bytes_after(0)))
     }
 

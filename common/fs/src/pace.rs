@@ -3,28 +3,6 @@
 //! A sync of the write-ahead log waits for whatever the device has queued. A large file that is synced only
 //! when it is complete puts all its data into that queue at once. `SyncPace` syncs such a file in steps
 //! instead. The steps are small on a fast disk, and larger where each sync is expensive.
-//!
-//! ```
-//! use std::io::{Result, Write};
-//!
-//! fn save(mut file: &std::fs::File, data: &[u8]) -> Result<()> {
-//!     let mut pace = oxetcd_pace::SyncPace::default();
-//!     for piece in data.chunks(65536) {
-//!         file.write_all(piece)?;
-//!         pace.sync_if_due(piece.len(), || file.sync_data())?;
-//!     }
-//!     file.sync_all()
-//! }
-//! ```
-//!
-//! `wrote` and `synced` are the two halves of `sync_if_due`, for a caller that times the sync itself:
-//!
-//! ```
-//! let mut pace = oxetcd_pace::SyncPace::default();
-//! assert!(!pace.wrote(1024));
-//! assert!(pace.wrote(1 << 20), "a sync is due");
-//! pace.synced(std::time::Duration::from_micros(300));
-//! ```
 
 use std::time::{Duration, Instant};
 
@@ -38,6 +16,19 @@ const SAMPLES: usize = 8;
 const REST_MAX: Duration = Duration::from_millis(50);
 
 /// Schedules the syncs of one file that is being written. The caller does the final sync.
+///
+/// ```
+/// use std::io::{Result, Write};
+///
+/// fn save(mut file: &std::fs::File, data: &[u8]) -> Result<()> {
+///     let mut pace = oxetcd_fs::SyncPace::default();
+///     for piece in data.chunks(65536) {
+///         file.write_all(piece)?;
+///         pace.sync_if_due(piece.len(), || file.sync_data())?;
+///     }
+///     file.sync_all()
+/// }
+/// ```
 #[derive(Debug, Default)]
 pub struct SyncPace {
     unsynced_bytes: usize,

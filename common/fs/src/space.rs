@@ -7,11 +7,7 @@
 //! `reserve` and `extend` release them, but other writers find the disk full until then. So if a
 //! preallocation is optional, call `check_spare` first. If the space is essential, request it without that
 //! check, because a file system may grant more than it reports as free.
-#![expect(clippy::disallowed_methods, reason = "this crate is the replacement for `statvfs`")]
-
-mod smb;
-
-pub use smb::{is_file_on_smb, is_on_smb};
+#![expect(clippy::disallowed_methods, reason = "this module is the replacement for `statvfs`")]
 
 use rustix::{fs::StatVfs, io::Errno};
 use std::{fs::File, io, os::unix::fs::MetadataExt, path::Path};
