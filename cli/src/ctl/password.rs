@@ -1,8 +1,8 @@
 //! Password prompts.
 
 use crate::print::Output;
-pub(super) use oxetcd_prompt::read_line;
-use oxetcd_prompt::{ask_beside_output, converse};
+pub(super) use oxetcd_config::prompt::read_line;
+use oxetcd_config::prompt::{ask_beside_output, converse};
 use std::{
     fs::File,
     io::{self, Write},

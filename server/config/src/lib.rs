@@ -44,6 +44,7 @@ mod observe;
 mod overridden;
 mod paths;
 mod peer_urls;
+pub mod prompt;
 mod raft;
 mod reference;
 mod secrets;

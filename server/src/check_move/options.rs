@@ -97,7 +97,7 @@ impl Options {
         if let Some(user) = given.get("user").filter(|_| !has_secret) {
             let (user, password) = match user.split_once(':') {
                 Some((user, password)) => (user.to_owned(), password.to_owned()),
-                None => (user.clone(), oxetcd_prompt::ask_beside_output("Password: ")?),
+                None => (user.clone(), oxetcd_config::prompt::ask_beside_output("Password: ")?),
             };
             given.extend([("user", user), ("password", password)]);
         }

@@ -1,10 +1,6 @@
 //! Asks for a password without echo, and restores the terminal also after Ctrl+C.
 //!
-//! ```
-//! fn password() -> std::io::Result<String> {
-//!     oxetcd_prompt::ask_beside_output("Password: ")
-//! }
-//! ```
+//! rpassword is not used, because it silently drops tabs and other control characters from a password.
 
 use nix::sys::termios::{
     LocalFlags, SetArg,
