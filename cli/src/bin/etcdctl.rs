@@ -6,7 +6,7 @@ use std::{os::unix::ffi::OsStringExt, process::ExitCode};
 fn main() -> ExitCode {
     oxetcd_cli::exit_on_signals_as_init();
     oxetcd_gotext::hint::enable_on_terminal();
-    log::to_stderr();
+    log::to_stderr(oxetcd_logging::Format::Json);
     let args = std::env::args_os().skip(1).map(OsStringExt::into_vec).collect();
     hide::passwords();
     // The command runs on this thread, and blocks it on its output. The worker meanwhile serves connections

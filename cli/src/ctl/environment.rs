@@ -37,7 +37,7 @@ pub(super) fn apply(
             Some(flag) if on_command_line.contains(&flag.name) => {
                 let message = "conflicting environment variable is shadowed by corresponding command-line flag \
                                (either unset environment variable or disable flag))";
-                tracing::error!(environment_variable = name, "{message}");
+                tracing::error!("environment-variable" = name, "{message}");
                 crate::remedy::show(&format!("leave --{} out, or run `unset {name}`", flag.name));
                 return Err(Failure::silent(exit::ERROR));
             }
@@ -53,7 +53,7 @@ pub(super) fn apply(
                 // Any value may be a password, so it is hidden. An empty value is shown, because it explains
                 // why the variable of a known flag is ignored.
                 let variable = format!("{name}={}", if value.is_empty() { "" } else { HIDDEN });
-                tracing::warn!(environment_variable = variable, "unrecognized environment variable");
+                tracing::warn!("environment-variable" = variable, "unrecognized environment variable");
             }
         }
     }

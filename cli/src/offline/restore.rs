@@ -224,7 +224,7 @@ fn log_step(what: &str, restore: &Restore) {
     let path = restore.snapshot.display().to_string();
     let data_dir = restore.data_dir.display().to_string();
     let wal_dir = restore.wal_dir.display().to_string();
-    tracing::info!(path, wal_dir, data_dir, "{what}");
+    tracing::info!(path, "wal-dir" = wal_dir, "data-dir" = data_dir, "{what}");
 }
 
 /// The ID of the member `name`, and all members of the new cluster.

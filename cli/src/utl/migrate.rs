@@ -38,9 +38,9 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     bar.finish_and_clear();
     let version = format!("{}.{}", target.0, target.1);
     match done.map_err(failed)? {
-        Migrated::UpToDate => tracing::info!(storage_version = version, "storage version up-to-date"),
-        Migrated::Done => tracing::info!(new_storage_version = version, "updated storage version"),
-        Migrated::Forced => tracing::warn!(storage_version = version, "forcefully set storage version"),
+        Migrated::UpToDate => tracing::info!("storage-version" = version, "storage version up-to-date"),
+        Migrated::Done => tracing::info!("new-storage-version" = version, "updated storage version"),
+        Migrated::Forced => tracing::warn!("storage-version" = version, "forcefully set storage version"),
     }
     Ok(())
 }

@@ -88,7 +88,7 @@ impl Proxies {
             let url = ProxyUrl::parse(&either(name)?);
             if url.is_none() {
                 // The value may hold a password.
-                tracing::warn!(environment_variable = name, "ignoring invalid proxy URL");
+                tracing::warn!("environment-variable" = name, "ignoring invalid proxy URL");
             }
             url
         };

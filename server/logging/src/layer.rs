@@ -2,8 +2,7 @@
 
 use crate::{
     Format, Level, Notice,
-    json::{Fields, Json},
-    line::{self, Line},
+    json::{Fields, Json, json},
     sampler::Sampler,
     sink::Sink,
 };
@@ -73,16 +72,13 @@ impl Core {
         if level < Level::Error && !self.sampler.admits(&metadata.callsite()) {
             return;
         }
-        let has_terminal = self.sinks.iter().any(|sink| sink.text.is_some());
-        let mut parts = Parts { line: Line::new(self.format), notice: Notice::new(level, ""), has_terminal };
-        event.record(&mut parts);
-        let caller = line::caller(metadata.file(), metadata.line());
-        let line: Arc<[u8]> = parts.line.finish(level, &caller, &parts.notice.message).into();
+        let notice = Notice::of(event);
+        let line: Arc<[u8]> = notice.line_from(metadata.file(), metadata.line(), self.format).into();
         for sink in &self.sinks {
             sink.send(
                 sink.text
                     .as_ref()
-                    .map_or_else(|| line.clone(), |text| text.line(&parts.notice).into_bytes().into()),
+                    .map_or_else(|| line.clone(), |text| text.line(&notice).into_bytes().into()),
             );
         }
     }
@@ -136,20 +132,23 @@ impl<S: Subscriber> Layer<S> for ZapLayer {
     }
 }
 
+impl Notice {
+    /// The level, message and fields of an event.
+    pub fn of(event: &Event<'_>) -> Notice {
+        let mut parts = Parts { notice: Notice::new(level_of(event.metadata()).unwrap_or(Level::Debug), "") };
+        event.record(&mut parts);
+        parts.notice
+    }
+}
+
 /// Collects an event's fields and message.
 struct Parts {
-    line: Line,
-    /// The message, and also the fields if a terminal needs them.
     notice: Notice,
-    has_terminal: bool,
 }
 
 impl Parts {
     fn field(&mut self, name: &'static str, value: &(impl serde::Serialize + ?Sized)) {
-        self.line.field(name, value);
-        if self.has_terminal {
-            self.notice.fields.push((name, serde_json::to_value(value).unwrap_or_default()));
-        }
+        self.notice.fields.push((name, json(value).0));
     }
 }
 

@@ -111,12 +111,16 @@ pub(super) fn caller(file: Option<&str>, line: Option<u32>) -> String {
 }
 
 impl Notice {
-    pub(super) fn to_line(&self, format: Format) -> String {
-        let mut line = Line::new(format);
+    /// The log line, with its newline, for a caller at `line` of `file`.
+    pub fn line_from(&self, file: Option<&str>, line: Option<u32>, format: Format) -> Vec<u8> {
+        let mut built = Line::new(format);
         for (name, value) in &self.fields {
-            line.field(name, value);
+            built.field(name, value);
         }
-        let caller = caller(Some(file!()), Some(line!()));
-        String::from_utf8_lossy(&line.finish(self.level, &caller, &self.message)).into_owned()
+        built.finish(self.level, &caller(file, line), &self.message)
+    }
+
+    pub(super) fn to_line(&self, format: Format) -> String {
+        String::from_utf8_lossy(&self.line_from(Some(file!()), Some(line!()), format)).into_owned()
     }
 }

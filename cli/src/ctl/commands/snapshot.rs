@@ -214,7 +214,7 @@ async fn fetch(
     let (size, version) = download(&downloader, &destination).await?;
     let size = human_bytes(size);
     let took = GoDuration::from(start.elapsed()).to_string();
-    tracing::info!(endpoint, size, took, etcd_version = version, "fetched snapshot");
+    tracing::info!(endpoint, size, took, "etcd-version" = version, "fetched snapshot");
     if let Destination::File(part) = destination {
         part.commit()?;
     }
