@@ -24,8 +24,7 @@ use oxetcd_mvcc::internal::IndexBuilder;
 use oxetcd_storage::{Engine, EngineFactory};
 use oxetcd_storage_bolt::Bolt;
 use std::{
-    fs::{self, File},
-    io,
+    fs, io,
     panic::AssertUnwindSafe,
     path::{Path, PathBuf},
     sync::Arc,

@@ -205,8 +205,7 @@ impl IndexCache {
         let written =
             self.write(SegmentWriter::create(&temporary)?, None, store, lease_of).and_then(|is_written| {
                 if is_written {
-                    fs::rename(&temporary, &self.path)?;
-                    oxetcd_fs::sync_name(&self.path)?;
+                    oxetcd_fs::rename(&temporary, &self.path)?;
                     CodePath::CacheWritten.taken();
                 }
                 Ok(is_written)
