@@ -1,7 +1,7 @@
 //! Client configuration and credentials.
 
-use crate::TlsConnector;
-use std::{fmt, sync::Arc, time::Duration};
+use std::{fmt, future::Future, io, pin::Pin, sync::Arc, time::Duration};
+use tokio::io::{AsyncRead, AsyncWrite};
 
 /// The default request size limit in bytes, slightly above the server's default.
 const DEFAULT_MAX_SEND_BYTES: usize = 2 * 1024 * 1024;
@@ -96,4 +96,23 @@ impl fmt::Debug for Config {
             .field("tls", &self.tls.is_some())
             .finish_non_exhaustive()
     }
+}
+
+/// A connected byte stream.
+pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
+
+/// A future of a connected stream.
+pub type Connecting<'a> = Pin<Box<dyn Future<Output = io::Result<Box<dyn Stream>>> + Send + 'a>>;
+
+/// Turns a plain stream into an encrypted one.
+///
+/// The implementation must offer the protocol `h2` to the server (ALPN).
+pub trait TlsConnector: Send + Sync {
+    /// Performs the TLS handshake over `stream` with `server_name` (`host:port`, or the file name of a Unix
+    /// socket).
+    ///
+    /// # Errors
+    /// When either side rejects the other's certificate, or the stream breaks.
+    fn connect<'a>(&'a self, stream: Box<dyn Stream>, server_name: &'a str) -> Connecting<'a>;
 }

@@ -4,11 +4,10 @@
 //! it.
 
 mod keeper;
-mod overdue;
 
 use crate::{
     Client,
-    shared::renewal::{Command, Confirmed, Holder},
+    shared::{Command, Confirmed, Holder},
 };
 use futures::Stream;
 use oxetcd_api::{LeaseId, etcdserverpb::LeaseKeepAliveResponse};

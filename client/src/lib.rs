@@ -5,7 +5,6 @@ mod call;
 mod client;
 mod cluster;
 mod config;
-mod connect;
 mod coordination;
 mod encoded;
 mod error;
@@ -30,13 +29,13 @@ mod refusals;
 mod responses;
 mod shared;
 mod sync;
-mod tls_connector;
 mod token;
 mod transport;
 mod watch;
 
 pub use client::Client;
 pub use config::{Config, Credentials};
+pub use config::{Connecting, Stream, TlsConnector};
 pub use error::{Code, Error, ErrorKind};
 pub use etcd::Etcd;
 pub use events::Events;
@@ -52,7 +51,6 @@ pub use oxetcd_concurrency as concurrency;
 #[cfg(feature = "dns")]
 pub use oxetcd_dns as dns;
 pub use shared::WatchUpdate;
-pub use tls_connector::{Connecting, Stream, TlsConnector};
 #[cfg(feature = "tls")]
 pub use transport::{FileTls, TlsError, TlsOptions};
 pub use watch::{Watch, Watcher};

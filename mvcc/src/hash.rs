@@ -12,8 +12,7 @@ use crate::{
         self,
         scan::{Scan, Scanned},
     },
-    store::recent_hashes::HashPair,
-    store::{bump, shared::Shared},
+    store::{self, Shared, recent_hashes::HashPair},
 };
 use oxetcd_api::Revision;
 use oxetcd_limits::{CodePath, Limit};
@@ -143,7 +142,7 @@ impl Hasher {
             (true, true)
         } else if main == self.compact_revision && scanned.tombstone {
             (false, false)
-        } else if bump::is_marker(scanned.record) {
+        } else if store::is_bump_marker(scanned.record) {
             (self.bump == Some(main), !self.keeps_any && main == self.compact_revision)
         } else if self.keeps_any {
             kept().map(|kept| (kept, kept))?
@@ -179,7 +178,7 @@ impl Shared {
     /// Whether a compaction at `main` keeps this record: it is its key's newest change up to `main`, and is a
     /// put or belongs to `main` itself.
     pub(crate) fn keeps(&self, scanned: &Scanned<'_>, main: i64) -> Result<bool> {
-        if bump::is_marker(scanned.record) {
+        if store::is_bump_marker(scanned.record) {
             return Ok(self.bump_revision() == Some(scanned.revision.main));
         }
         let kept = self.index.kept(record::fields(scanned.record)?.key, main);

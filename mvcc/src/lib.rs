@@ -55,8 +55,8 @@ pub mod internal {
     pub use crate::{
         compaction::marks::finished_compaction,
         events::previous::PreviousReader,
-        open::unordered::IndexBuilder,
-        range::{options::needs_sort, sort::size::SortSize, unpinned::UnpinnedRange},
+        open::load::IndexBuilder,
+        range::{options::needs_sort, sort::size::SortSize, stream::UnpinnedRange},
         store::recent_hashes::HashPair,
         txn::prefetch::Prefetch,
     };

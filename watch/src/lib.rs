@@ -13,8 +13,6 @@ mod index;
 mod matcher;
 mod memory;
 mod parts;
-mod progress;
-mod publish;
 mod queue;
 mod reply;
 mod resumption;

@@ -11,7 +11,6 @@
 
 mod command;
 mod complete;
-mod elsewhere;
 mod error;
 mod find;
 mod flag;

@@ -2,7 +2,7 @@
 //! list of flags.
 
 use super::{
-    Command, Kind, UsageError, elsewhere,
+    Command, Kind, UsageError,
     find::{flags_of, full_name},
     help::usage_text,
 };
@@ -13,7 +13,7 @@ use oxetcd_gotext::hint;
 pub(super) fn usage_error(path: &[&'static Command], error: &UsageError) {
     if let UsageError::UnknownCommand { name, program, .. } = error {
         err!("Error: {error}\nRun '{program} --help' for usage.\n");
-        if let Some(other) = elsewhere::command(path, &String::from_utf8_lossy(name)) {
+        if let Some(other) = intended_command(path, &String::from_utf8_lossy(name)) {
             remedy::show(&format!("did you mean `{other}`?"));
         }
     } else {
@@ -45,7 +45,7 @@ pub(super) fn unknown_subcommand(path: &[&'static Command], word: &str) {
     let group = full_name(path);
     let names = path[path.len() - 1].commands.iter().map(|command| command.name);
     let similar = || hint::closest(word, names).map(|name| format!("{group} {name}"));
-    let other = elsewhere::command(path, word).or_else(similar);
+    let other = intended_command(path, word).or_else(similar);
     let question = other.map(|other| format!("; did you mean `{other}`?")).unwrap_or_default();
     remedy::show(&format!("`{group}` has no command {word:?}{question}"));
 }
@@ -115,4 +115,36 @@ fn flag_hint(path: &[&'static Command], error: &UsageError) -> Option<String> {
         Kind::Text | Kind::List => "a value",
     };
     Some(format!("--{} takes {value}: {}", flag.name, flag.help))
+}
+
+/// Commands of the v2 API, of other stores and of another group, and their equivalents.
+const EQUIVALENTS: [(&[&str], &str); 6] = [
+    (&["etcdctl set", "etcdctl mk", "etcdctl update"], "etcdctl put"),
+    (&["etcdctl rm", "etcdctl rmdir", "etcdctl delete", "etcdctl remove"], "etcdctl del"),
+    (&["etcdctl list", "etcdctl keys"], "etcdctl ls"),
+    (&["etcdctl status", "etcdctl health"], "etcdctl endpoint status"),
+    (&["etcdctl backup", "etcdutl backup", "etcdutl snapshot save"], "etcdctl snapshot save"),
+    (&["etcdctl restore", "etcdutl restore"], "etcdutl snapshot restore"),
+];
+
+/// The commands that only one program has. Reading the command trees instead would link each program into the
+/// other.
+const OWNERS: [(&str, &str); 3] = [
+    ("etcd", "check-config check-move gateway grpc-proxy"),
+    ("etcdutl", "archive convert hashkv migrate migrate-v2 recover"),
+    (
+        "etcdctl",
+        "alarm auth check cluster-health compaction del doctor downgrade elect endpoint get import lease lock ls \
+         make-mirror member move-leader options put role top txn user watch",
+    ),
+];
+
+/// The command that was probably meant by `word`, which the command at the end of `path` does not know.
+fn intended_command(path: &[&'static Command], word: &str) -> Option<String> {
+    let typed = format!("{} {word}", full_name(path));
+    if let Some((_, equivalent)) = EQUIVALENTS.iter().find(|(wrong, _)| wrong.contains(&&*typed)) {
+        return Some((*equivalent).to_owned());
+    }
+    let (program, _) = OWNERS.iter().find(|(_, commands)| commands.split(' ').any(|name| name == word))?;
+    (path.len() == 1).then(|| format!("{program} {word}"))
 }

@@ -13,7 +13,6 @@ mod keys;
 mod members;
 mod roles;
 mod show;
-mod urls;
 mod users;
 
 pub(crate) use cluster::Cluster;

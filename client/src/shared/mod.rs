@@ -5,18 +5,21 @@
 
 mod pending;
 pub(crate) mod queue;
-pub(crate) mod renewal;
 pub(crate) mod watch;
 
 pub(crate) use pending::PendingWatches;
 pub use queue::WatchUpdate;
 
 use crate::options::StreamKind;
+use oxetcd_api::{LeaseId, etcdserverpb::LeaseKeepAliveResponse};
 use std::{
     collections::HashMap,
-    sync::{Mutex, PoisonError},
+    sync::{Arc, Mutex, PoisonError, atomic::AtomicBool},
 };
-use tokio::sync::mpsc::{UnboundedSender, WeakUnboundedSender};
+use tokio::{
+    sync::mpsc::{self, UnboundedSender, WeakUnboundedSender},
+    time::Instant,
+};
 
 /// The command senders of the stream tasks, by stream settings.
 pub(crate) struct Shared<Command>(Mutex<HashMap<StreamKind, WeakUnboundedSender<Command>>>);
@@ -50,4 +53,34 @@ impl<Command> Shared<Command> {
         tasks.insert(kind, commands.downgrade());
         commands
     }
+}
+
+// Messages between lease holders and the task that renews their leases.
+
+/// The shared tasks of a client.
+pub(crate) type Renewals = Shared<Command>;
+
+/// Commands from holders to the task.
+#[derive(Debug)]
+pub(crate) enum Command {
+    Keep { id: LeaseId, holder: Holder, deadline: Instant },
+    Leave { id: LeaseId, holder: u64 },
+}
+
+/// The task's side of a `KeepAlive`.
+#[derive(Debug)]
+pub(crate) struct Holder {
+    pub(crate) id: u64,
+    pub(crate) sender: mpsc::Sender<Confirmed>,
+    /// Set before `sender` is dropped, if a member reported that the lease does not exist.
+    pub(crate) is_lease_gone: Arc<AtomicBool>,
+}
+
+/// A confirmed renewal.
+#[derive(Clone, Debug)]
+pub(crate) struct Confirmed {
+    pub(crate) response: LeaseKeepAliveResponse,
+    /// The lease is valid at least until then. Measured from when the renewal was sent; the server starts
+    /// counting later, so this never exceeds its deadline.
+    pub(crate) valid_until: Instant,
 }

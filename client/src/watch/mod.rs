@@ -6,7 +6,6 @@
 
 mod call;
 mod driver;
-mod position;
 mod session;
 
 use crate::{

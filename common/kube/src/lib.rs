@@ -17,14 +17,12 @@
 // To add a release of Kubernetes, list it in `generate/main.go` and run `cargo xtask kube --write`.
 
 mod cbor;
-mod defaults;
 mod error;
 mod json;
 mod object;
 mod protobuf;
 mod schema;
 mod tree;
-mod untyped;
 mod wire;
 mod yaml;
 

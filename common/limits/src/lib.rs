@@ -20,7 +20,6 @@
 
 mod code_path;
 mod limit;
-mod settings;
 mod timer;
 
 pub use code_path::CodePath;

@@ -22,7 +22,6 @@
 mod accept;
 mod authority;
 mod client;
-mod client_stream;
 mod crypto;
 mod error;
 mod expiry;
@@ -42,8 +41,8 @@ mod x509;
 
 pub use accept::{Accepted, ClientCertificate, Identity, NamesOf, Rejected, ServerTls};
 pub use authority::{Authority, Issued, Subject};
+pub use client::ClientStream;
 pub use client::{ClientTls, Protocol};
-pub use client_stream::ClientStream;
 pub use crypto::X25519MlKem768;
 pub use error::TlsError;
 pub use expiry::Expiry;

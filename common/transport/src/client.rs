@@ -1,6 +1,6 @@
 //! The HTTP/2 settings of outgoing connections.
 
-pub use crate::corked::Corked;
+pub use crate::cork::Corked;
 pub use crate::keepalive::keep_alive;
 
 use crate::limits::{self, client::*};

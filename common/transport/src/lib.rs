@@ -6,7 +6,6 @@
 
 pub mod client;
 mod cork;
-mod corked;
 #[cfg(feature = "server")]
 mod http2;
 mod keepalive;

@@ -40,7 +40,6 @@ mod peers;
 mod pipeline;
 mod probe;
 mod redial;
-mod route;
 mod snapshot;
 mod status;
 mod stream;

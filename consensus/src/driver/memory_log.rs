@@ -2,7 +2,7 @@
 
 use std::io;
 
-use super::log_store::LogStore;
+use super::LogStore;
 use crate::node::RestoredLog;
 use crate::pb::{raftpb, walpb};
 

@@ -23,22 +23,23 @@
 //! leader's log, and restart.
 
 pub mod contract;
-mod log_store;
-mod machine;
 mod memory_log;
-mod transport;
 
+use crate::{
+    node::{Node, NodeError, ReadState, SoftState},
+    pb::{raftpb, walpb},
+    replica::{
+        Work,
+        order::{Step, Steps},
+    },
+    wal::Wal,
+};
+use bytes::Bytes;
+use prost::Message;
 use std::io;
 
-pub use log_store::LogStore;
-pub use machine::StateMachine;
-pub use memory_log::MemoryLog;
-pub use transport::{Transport, decode_message, encode_message};
-
-use crate::node::{Node, ReadState, SoftState};
-use crate::replica::Work;
 pub use crate::replica::order::snapshot_record;
-use crate::replica::order::{Step, Steps};
+pub use memory_log::MemoryLog;
 
 /// What happened in a turn, besides writing, sending and applying.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -122,5 +123,133 @@ impl<L: LogStore> Driver<L> {
         // because only the replayed membership changes show whether this member has peers.
         self.node.check_log_covers(machine.applied())?;
         Ok(turn)
+    }
+}
+
+/// Applies committed entries.
+///
+/// The driver passes each entry above [`StateMachine::applied`] once, in log order. An error means that this
+/// member's own storage has failed, and the member then stops. Refusing a command is not an error: it is a
+/// result like any other, and must be the same on all members.
+pub trait StateMachine {
+    /// Applies entries, or queues them for another thread; [`StateMachine::applied`] reports the progress.
+    /// The result need not be durable: after a crash, entries above the durable applied index are replayed
+    /// from the log.
+    ///
+    /// Only entries of type `EntryNormal` with data are proposals. Membership changes, and the empty entry of
+    /// each new leader, just advance the applied index.
+    ///
+    /// # Errors
+    /// Local I/O errors.
+    fn apply(&mut self, entries: Vec<raftpb::Entry>) -> io::Result<()>;
+
+    /// Replaces the whole state with a leader's snapshot. It must be durable on return, because earlier log
+    /// entries are discarded. The applied index becomes the snapshot's `metadata.index`.
+    ///
+    /// # Errors
+    /// Local I/O errors, or a snapshot that is damaged or missing.
+    fn restore(&mut self, snapshot: &raftpb::Snapshot) -> io::Result<()>;
+
+    /// The index of the last applied entry, of any type. When it reaches a membership change, the driver
+    /// applies that to raft. A machine that validates changes stays below the entry until its owner has
+    /// called [`Node::apply_conf_change`](crate::Node::apply_conf_change), which the driver then does not
+    /// repeat.
+    fn applied(&self) -> u64;
+
+    /// Whether the machine rejected the membership change at `index`, which it applied before a restart. The
+    /// log does not show that. Return `Some(false)` if the machine never rejects a change.
+    ///
+    /// With the default, `None`, every replayed change takes effect, and a membership that lacks a change at
+    /// startup causes only a warning.
+    fn rejected(&self, _index: u64) -> Option<bool> {
+        None
+    }
+}
+
+/// Sends messages to other members.
+///
+/// Messages may be lost, duplicated and reordered, but not altered. `send` must not block, as the raft
+/// thread calls it. Pass incoming messages to [`Node::step`](crate::Node::step), and failures to
+/// [`Node::report_unreachable`](crate::Node::report_unreachable) and
+/// [`Node::report_snapshot`](crate::Node::report_snapshot), all on the raft thread. A
+/// [`Member`](crate::Member) takes them in its own `step`, and needs no reports.
+///
+/// A forwarded proposal (`MsgProp`) that arrives twice is applied twice, so do not retry a failed send.
+pub trait Transport {
+    /// Sends each message to the member in its `to` field, and drops it if that member has no address. The
+    /// list is often empty.
+    fn send(&mut self, messages: Vec<raftpb::Message>);
+}
+
+/// For a single-member cluster, which has no peers.
+impl Transport for () {
+    fn send(&mut self, _: Vec<raftpb::Message>) {}
+}
+
+/// Collects the messages, for a caller that sends them after the turn.
+impl Transport for Vec<raftpb::Message> {
+    fn send(&mut self, messages: Vec<raftpb::Message>) {
+        self.extend(messages);
+    }
+}
+
+/// Encodes a message as protobuf, without a length.
+pub fn encode_message(message: &raftpb::Message) -> Vec<u8> {
+    message.encode_to_vec()
+}
+
+/// The reverse of [`encode_message`].
+///
+/// # Errors
+/// [`InvalidData`](io::ErrorKind::InvalidData) if the bytes are no message.
+pub fn decode_message(bytes: impl Into<Bytes>) -> io::Result<raftpb::Message> {
+    raftpb::Message::decode(bytes.into()).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
+}
+
+/// Keeps entries, hard states and snapshot records, in order.
+///
+/// Any error is fatal: the stored state is then unknown, and all later calls must fail too.
+pub trait LogStore {
+    /// Appends entries, and then the hard state. If an entry's index was appended before, that entry and all
+    /// later ones are replaced. With `sync`, everything appended so far survives a crash once the call
+    /// returns. Without it, the data may be lost until the next synced call, but it never survives without
+    /// the data that was appended before it. A call may consist of `sync` alone.
+    ///
+    /// # Errors
+    /// I/O errors.
+    fn append(
+        &mut self,
+        entries: &[raftpb::Entry],
+        hard_state: Option<&raftpb::HardState>,
+        sync: bool,
+    ) -> io::Result<()>;
+
+    /// Appends a snapshot record, and syncs it. The snapshot itself is already durable. The entries up to its
+    /// index are no longer needed, and the next append may begin right after that index.
+    ///
+    /// # Errors
+    /// I/O errors.
+    fn save_snapshot(&mut self, record: &walpb::Snapshot) -> io::Result<()>;
+}
+
+impl LogStore for Wal {
+    fn append(
+        &mut self,
+        entries: &[raftpb::Entry],
+        hard_state: Option<&raftpb::HardState>,
+        sync: bool,
+    ) -> io::Result<()> {
+        // Raft never replaces a committed entry, but a node that was bootstrapped again at a restart would.
+        if let Some(index) = entries.first().map(raftpb::Entry::index).filter(|index| *index <= self.commit())
+        {
+            let text =
+                format!("committed entry {index} would be replaced; start the node from the WAL's replay");
+            return Err(io::Error::new(io::ErrorKind::InvalidData, NodeError::InvalidLog(text)));
+        }
+        Ok(Wal::append(self, entries, hard_state, sync)?)
+    }
+
+    fn save_snapshot(&mut self, record: &walpb::Snapshot) -> io::Result<()> {
+        Ok(Wal::save_snapshot(self, record)?)
     }
 }

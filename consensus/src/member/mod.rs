@@ -40,44 +40,45 @@ mod membership;
 mod messages;
 mod note;
 mod releases;
-mod removal;
 mod replicated;
 mod round;
 mod snapshot;
 mod transfers;
 
-use std::collections::BTreeMap;
-use std::fmt;
-use std::hash::{BuildHasher, RandomState};
-use std::path::Path;
-use std::sync::Arc;
-use std::time::Duration;
-
+use crate::{
+    disk::Disk,
+    driver::Transport,
+    node::{Node, NodeConfig, Status},
+    pb::raftpb::Message,
+    replica::{Input, Replica, ReplicaConfig, ReplicaError, Start},
+};
 use admission::Admission;
 use applier::Applier;
-pub use applier::{Replies, Reply, RequestId};
-pub use changes::ChangeResults;
 use changes::Changes;
-pub use config::MemberConfig;
-pub use error::{ChangeError, MemberError};
 use files::{Files, IfMissing};
 use handover::Handovers;
 use membership::Change;
-pub use membership::Membership;
 use note::Note;
 use releases::Releases;
-use removal::Removal;
-pub use replicated::Replicated;
 use snapshot::Position;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+    hash::{BuildHasher, RandomState},
+    path::Path,
+    sync::Arc,
+    time::Duration,
+};
 use transfers::Transfers;
 
-use crate::disk::Disk;
 #[cfg(unix)]
 use crate::disk::OsDisk;
-use crate::driver::Transport;
-use crate::node::{Node, NodeConfig, Status};
-use crate::pb::raftpb::Message;
-use crate::replica::{Input, Replica, ReplicaConfig, ReplicaError, Start};
+pub use applier::{Replies, Reply, RequestId};
+pub use changes::ChangeResults;
+pub use config::MemberConfig;
+pub use error::{ChangeError, MemberError};
+pub use membership::Membership;
+pub use replicated::Replicated;
 
 const MAX_COMMAND_BYTES: usize = 8 << 20;
 
@@ -423,5 +424,40 @@ fn absolute(dir: &Path) -> std::path::PathBuf {
 impl<S: Replicated> fmt::Debug for Member<S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Member").field("status", &self.status()).finish_non_exhaustive()
+    }
+}
+
+// Decides when a removed member may stop.
+//
+// A voter that has not applied the removal still counts the removed member, and may need its vote. So the
+// removed member runs until every remaining voter has confirmed the removal. A majority is not enough: if
+// the leader is lost, the voter that has not confirmed may have the longest log, and so be the only one that
+// can win an election.
+
+/// What this member has heard of its own removal since it was opened. It is not stored, because voters
+/// confirm again whenever the removed member contacts them.
+#[derive(Default)]
+struct Removal {
+    /// The remaining voters according to the last confirmation. This member's own log may not name them.
+    voters: BTreeSet<u64>,
+    confirmed_by: BTreeSet<u64>,
+}
+
+impl Removal {
+    fn confirm(&mut self, from: u64, voters: BTreeSet<u64>) {
+        self.confirmed_by.insert(from);
+        self.voters = voters;
+    }
+
+    /// Whether any voter has confirmed the removal. A voter confirms only a removal that it has applied. It
+    /// has synced the commit index or the snapshot before that, so it still knows of the removal after a
+    /// crash. A confirmation always names at least its sender.
+    fn is_committed(&self) -> bool {
+        !self.voters.is_empty()
+    }
+
+    /// Whether every remaining voter has confirmed the removal, so that this member may stop.
+    fn is_known_to_all(&self) -> bool {
+        self.is_committed() && self.voters.is_subset(&self.confirmed_by)
     }
 }

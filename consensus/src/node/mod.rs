@@ -37,25 +37,24 @@ pub(crate) mod shedding;
 pub(crate) mod sole_voter;
 mod start;
 mod status;
-mod timeouts;
 
+use crate::{pb::raftpb, wal::WalEntries};
 use bytes::Bytes;
-use prost::Message;
-use raft::eraftpb;
-use raft::{RawNode, SnapshotStatus, StateRole};
-
 use cache::LogCache;
+use loss_guard::LossGuard;
+use prost::Message;
+use raft::{Raft, RawNode, SnapshotStatus, StateRole, Storage, eraftpb};
+use rand_xoshiro::{
+    SplitMix64,
+    rand_core::{Rng, SeedableRng},
+};
+
 pub(crate) use cache::UnreadableEntry;
 pub use config::{NodeConfig, RestoredLog, bootstrap};
 pub use error::NodeError;
-use loss_guard::LossGuard;
 pub use loss_guard::LostEntries;
 pub use ready::{ReadState, Ready, Role, SoftState};
 pub use status::{PeerProgress, Status};
-use timeouts::Timeouts;
-
-use crate::pb::raftpb;
-use crate::wal::WalEntries;
 
 /// A member of a raft group.
 pub struct Node {
@@ -432,5 +431,34 @@ impl Node {
         }
         let settled = raft.raft_log.persisted == raft.raft_log.last_index() && !self.listens_before_leading();
         settled || raft.state == StateRole::Leader || !raft.prs().is_singleton()
+    }
+}
+
+// Reproducible election timeouts.
+//
+// The `raft` crate draws a new timeout whenever role or term changes, from a generator that cannot be
+// seeded. This overrides it with a seeded one before each tick.
+
+/// Draws timeouts from a seed.
+struct Timeouts {
+    random: SplitMix64,
+    drawn: u64,
+    drawn_for: Option<(u64, StateRole)>,
+}
+
+impl Timeouts {
+    fn new(seed: u64) -> Timeouts {
+        Timeouts { random: SplitMix64::seed_from_u64(seed), drawn: 0, drawn_for: None }
+    }
+
+    /// Sets the timeout, drawing a new one if role or term has changed.
+    fn pin<S: Storage>(&mut self, raft: &mut Raft<S>) {
+        let now = (raft.term, raft.state);
+        if self.drawn_for != Some(now) {
+            self.drawn_for = Some(now);
+            self.drawn = self.random.next_u64();
+        }
+        let ticks = raft.election_timeout();
+        raft.set_randomized_election_timeout(ticks + (self.drawn % ticks as u64) as usize);
     }
 }

@@ -18,10 +18,8 @@
 //! The server's raft thread is one host, the simulator of `oxetcd-sim` another. `docs/design/replication.md`
 //! follows a write and a read through a cluster.
 
-mod appended;
 mod catch_up_pace;
 mod election;
-mod first_returns;
 mod input;
 mod log_keeping;
 pub(crate) mod order;

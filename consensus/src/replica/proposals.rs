@@ -18,15 +18,20 @@
 //! it tells clients to repeat only writes. Changes are never proved lost either. That is safe: the client of
 //! a lost change only times out.
 
-use super::Host;
-use super::appended::Appended;
-use super::first_returns::FirstReturns;
-use super::stamped::{self, Stamped};
-use crate::node::{Node, NodeError, Ready};
-use crate::pb::raftpb;
+use super::{
+    Host,
+    stamped::{self, Stamped},
+};
+use crate::{
+    node::{Node, NodeError, Ready},
+    pb::raftpb::{self, Entry},
+};
 use bytes::Bytes;
 use prost::Message as _;
-use std::{collections::VecDeque, time::Duration};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    time::Duration,
+};
 
 /// Maximum number of waiting requests in a batch. A leader handles a forwarded batch in one step, while its
 /// heartbeats wait, and small requests hardly count towards the size limit. The value is a round number that
@@ -463,5 +468,90 @@ impl Proposals {
         self.waiting.retain(|request| awaited(request.id));
         self.held.retain(|(queued_at, _)| now.saturating_sub(*queued_at) < HELD_FOR);
         self.returned.retain(|(queued_at, _)| now.saturating_sub(*queued_at) < RETURNED_FOR);
+    }
+}
+
+// When each proposal without a stamp first came back as undelivered.
+//
+// The transport returns only the payload of such a proposal, without its id or deadline. A follower that
+// hears its leader but cannot send to it would repeat the proposal until the link heals. The write could
+// then commit minutes after its client had given up, and overwrite that client's later writes.
+
+/// How long a payload is remembered. This must exceed the time that the transport takes to return it, or the
+/// next return would count as the first. A full queue to an unresponsive host takes about 30 s by default.
+const REMEMBERED_FOR: Duration = Duration::from_secs(600);
+
+/// The times by the length and checksum of the payload, which in the server contains a unique request id. If
+/// two payloads collide, the later one is given up too early. That is like a message lost in the network.
+#[derive(Default)]
+pub(super) struct FirstReturns(BTreeMap<(usize, u32), Duration>);
+
+impl FirstReturns {
+    /// Notes that `payload` has come back, and returns the time at which it first did.
+    pub(super) fn note(&mut self, payload: &[u8], now: Duration) -> Duration {
+        *self.0.entry((payload.len(), crc32c::crc32c(payload))).or_insert(now)
+    }
+
+    /// Forgets the payloads that can no longer come back.
+    pub(super) fn expire(&mut self, now: Duration) {
+        self.0.retain(|_, first| now.saturating_sub(*first) < REMEMBERED_FOR);
+    }
+}
+
+// Finds the proposals that this member appended as the leader and that can never commit, so that they can be
+// proposed again.
+//
+// A leader keeps a *record* of the term and index of each proposal that it appends. An entry never changes
+// its term or index, and terms never decrease along the log. So once an entry of a later term has committed
+// and the proposal has not, the proposal is *lost*: it can never commit.
+//
+// Dropping a record is always safe, because the client then waits for the entry or for its timeout. Keeping
+// the record of a proposal that has committed would apply that proposal twice. So **every committed entry
+// must pass through [`Appended::settle`], in order**.
+//
+// A snapshot skips entries, so the caller drops all records when one arrives. Losing the leadership, or
+// having the entry overwritten here, proves nothing: another member may have the entry, be elected, and
+// commit it.
+
+struct Record<P> {
+    term: u64,
+    index: u64,
+    proposal: P,
+}
+
+/// The uncommitted proposals, ordered by term and then by index.
+pub(super) struct Appended<P>(VecDeque<Record<P>>);
+
+impl<P> Appended<P> {
+    pub(super) fn new() -> Self {
+        Appended(VecDeque::new())
+    }
+
+    /// Records that `proposal` has become the entry of this term and index.
+    pub(super) fn record(&mut self, term: u64, index: u64, proposal: P) {
+        let is_in_order = self.0.back().is_none_or(|last| (last.term, last.index) < (term, index));
+        assert!(is_in_order, "a leader appends in order, and its term never falls");
+        self.0.push_back(Record { term, index, proposal });
+    }
+
+    /// Drops the records of the proposals among the next `committed` entries, and returns the proposals that
+    /// are lost.
+    pub(super) fn settle(&mut self, committed: &[Entry]) -> Vec<P> {
+        let mut lost = Vec::new();
+        for entry in committed {
+            let position = (entry.term(), entry.index());
+            while self.0.front().is_some_and(|record| (record.term, record.index) <= position) {
+                // A record of the entry's own term has committed. A record of an earlier term would have been
+                // dropped by its own entry if it had committed, so it is lost.
+                let replaced = self.0.pop_front().filter(|record| record.term < entry.term());
+                lost.extend(replaced.map(|record| record.proposal));
+            }
+        }
+        lost
+    }
+
+    /// Drops the records of the proposals that `keep` rejects.
+    pub(super) fn retain(&mut self, keep: impl Fn(&P) -> bool) {
+        self.0.retain(|record| keep(&record.proposal));
     }
 }

@@ -40,10 +40,8 @@ mod index;
 mod live;
 mod name;
 mod open;
-mod record_type;
 mod replay;
 mod segments;
-mod settle;
 
 use encode::Encoder;
 pub(crate) use entries::WalEntries;

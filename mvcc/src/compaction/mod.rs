@@ -20,7 +20,7 @@ use crate::{
     Error, Result, Store,
     hash::Hasher,
     record::{self, scan::Scan},
-    store::shared::Shared,
+    store::Shared,
 };
 use bytes::Bytes;
 use oxetcd_api::Revision;

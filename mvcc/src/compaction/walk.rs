@@ -13,7 +13,7 @@
 //! A crash is harmless at any point, because a tombstone is deleted after its key's older puts.
 
 use super::STEP_RECORDS;
-use crate::{index::version_log::Entry, store::shared::Shared};
+use crate::{index::version_log::Entry, store::Shared};
 use oxetcd_api::Revision;
 use oxetcd_limits::{CodePath, Limit};
 use oxetcd_storage::Table;

@@ -10,7 +10,7 @@ use crate::{
         fetch::{self, FETCH_RECORDS},
         scan::{Scan, Scanned},
     },
-    store::bump,
+    store,
 };
 use bytes::Bytes;
 use oxetcd_api::{Event, EventBatch, EventKind, KeyRange, Revision};
@@ -211,7 +211,7 @@ impl Found<'_> {
         self.looked_at += 1;
         let main = scanned.revision.main;
         let fields = record::fields(scanned.record)?;
-        if bump::is_marker(scanned.record) || !self.range.contains(fields.key) {
+        if store::is_bump_marker(scanned.record) || !self.range.contains(fields.key) {
             return Ok(());
         }
         let event = event(scanned, &fields);

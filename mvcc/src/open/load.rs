@@ -6,20 +6,19 @@
 //! of a record are read, and keys are copied into one arena.
 
 use crate::{
-    Error, Result,
+    Compaction, Error, Result, Store,
     index::{
         Index,
         history::History,
         tree::Tree,
         version_log::{Entry, RecordInfo},
     },
-    record,
-    store::bump,
+    record, store,
 };
 use oxetcd_api::{LeaseId, Revision};
 use oxetcd_limits::{CodePath, Limit};
 use oxetcd_storage::{Buffer, Durability, Table};
-use std::ops::ControlFlow;
+use std::{ops::ControlFlow, sync::Arc};
 
 /// Records of a group: a compromise between order and memory (about 20 MiB).
 const GROUP_RECORDS: usize = 1 << 18;
@@ -73,7 +72,7 @@ pub(crate) fn parse<'a>(rev_key: &[u8], record: &'a [u8], len: usize) -> Result<
     let fields = record::fields(record)?;
     let version = if tombstone { 0 } else { fields.version };
     let sub = u32::try_from(revision.sub).map_err(|_| damaged())?;
-    let is_marker = bump::is_marker(record);
+    let is_marker = store::is_bump_marker(record);
     if !SANE.contains(&revision.main) || !tombstone && !is_marker && !SANE.contains(&version) {
         return Err(damaged());
     }
@@ -216,5 +215,40 @@ fn history(run: &[Loaded]) -> History {
 fn extend(history: &mut History, run: &[Loaded]) {
     for loaded in run {
         history.load(loaded.created, loaded.entry);
+    }
+}
+
+// Opens a store from records in any order, so that an engine can pass them in the order of its file.
+
+/// An index that is being built. Add either all records of the key table, or none.
+#[derive(Default)]
+pub struct IndexBuilder {
+    loader: Loader,
+    /// The first invalid record.
+    error: Option<Error>,
+}
+
+impl IndexBuilder {
+    /// Adds a record of the key table. If it is invalid, [`IndexBuilder::open`] fails.
+    pub fn add(&mut self, rev_key: &[u8], record: &[u8]) {
+        // Ignores keys below revision 1, as a scan does.
+        if self.error.is_none() && rev_key >= &Revision::new(1, 0).to_bytes()[..] {
+            self.error =
+                parse(rev_key, record, record.len()).map(|parsed| self.loader.add_record(parsed)).err();
+        }
+    }
+
+    /// As [`Store::open`], but reads only the records that are newer than all added ones.
+    ///
+    /// # Errors
+    /// As [`Store::open`].
+    pub fn open(
+        self,
+        buffer: Arc<Buffer>,
+        leased: &mut dyn FnMut(&[u8], LeaseId),
+    ) -> Result<(Store, Option<Compaction>)> {
+        self.error.map_or(Ok(()), Err)?;
+        let contents = self.loader.finish(&buffer)?;
+        Store::assemble(buffer, contents, leased)
     }
 }

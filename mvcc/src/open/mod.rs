@@ -1,7 +1,6 @@
 //! Opens a store: rebuilds the index, reports leased keys, and resumes an interrupted compaction.
 
 pub(crate) mod load;
-pub(crate) mod unordered;
 
 #[cfg(doc)]
 use crate::Error;
@@ -9,7 +8,7 @@ use crate::{
     Compaction, Result, Store,
     compaction::marks,
     index::{Walk, span::Span},
-    store::shared::{Drift, Shared},
+    store::{Drift, Shared},
 };
 use oxetcd_api::{LeaseId, Revision};
 use oxetcd_storage::Buffer;

@@ -14,7 +14,7 @@ use crate::{
         keys_only,
         part::{self, Part},
     },
-    store::shared::Shared,
+    store::Shared,
     work::Work,
 };
 use bytes::Bytes;

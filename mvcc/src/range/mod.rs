@@ -8,7 +8,6 @@ pub(crate) mod options;
 pub(crate) mod reader;
 pub(crate) mod sort;
 pub(crate) mod stream;
-pub(crate) mod unpinned;
 pub(crate) mod view;
 
 use self::{
@@ -21,7 +20,7 @@ use crate::{
     Budget, EncodedKvs, Error, Result, Store,
     index::history::At,
     record::{gather::Location, part::Part},
-    store::shared::Shared,
+    store::Shared,
     work::Work,
 };
 use oxetcd_api::etcdserverpb::{

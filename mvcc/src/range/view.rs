@@ -6,7 +6,7 @@ use crate::{
     index::span::Target,
     range,
     record::{self, encoded::Encoder, fetch},
-    store::shared::Shared,
+    store::Shared,
     work::Work,
 };
 use oxetcd_api::{etcdserverpb::RangeRequest, mvccpb::KeyValue};

@@ -1,14 +1,19 @@
 //! The store handle, shared between one writer and many readers.
 
-pub(crate) mod bump;
 pub(crate) mod pins;
 pub(crate) mod recent_hashes;
-pub(crate) mod shared;
 
-use self::shared::Shared;
-use crate::{Error, KeyValueHash, Pin, Result};
-use oxetcd_storage::Buffer;
-use std::sync::{Arc, atomic::Ordering};
+use crate::{Error, KeyValueHash, Pin, Result, index::Index, record::part};
+use bytes::Bytes;
+use oxetcd_api::Revision;
+use oxetcd_storage::{Buffer, Step, Table};
+use parking_lot::Mutex;
+use pins::Pins;
+use recent_hashes::Hashes;
+use std::sync::{
+    Arc, OnceLock,
+    atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering},
+};
 
 /// A multi-version key-value store over a write buffer. Clones are handles to the same store.
 ///
@@ -95,5 +100,137 @@ impl Store {
     /// Hashes of the last compactions, oldest first; see [`Store::hash_kv`].
     pub fn compaction_hashes(&self) -> Vec<KeyValueHash> {
         self.shared.hashes.all()
+    }
+}
+
+/// The ways in which the index may differ from the stored records. They decide whether the index can be
+/// cached.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Drift {
+    /// The revision of the newest compaction that may have begun.
+    pub(crate) pruned_to: i64,
+    /// Some tombstones delete nothing, and so are not in the index.
+    pub(crate) has_stray_tombstones: bool,
+    /// The index comes from a cache, and still has versions that an interrupted compaction has removed.
+    pub(crate) names_removed_records: bool,
+}
+
+/// State behind every handle.
+pub(crate) struct Shared {
+    pub(crate) buffer: Arc<Buffer>,
+    pub(crate) index: Index,
+    pub(crate) pins: Arc<Pins>,
+    pub(crate) hashes: Hashes,
+    /// Whether a compaction has begun and not finished. A compaction prunes the index before it deletes the
+    /// records.
+    pub(crate) has_unindexed_records: AtomicBool,
+    /// How the index differs from the records. This lock also serializes changes of the engine's index cache
+    /// token.
+    pub(crate) drift: Mutex<Drift>,
+    /// Revision of the newest bump marker.
+    pub(crate) bump: OnceLock<i64>,
+    /// Bytes of the keys and values that were put since the store was opened.
+    pub(crate) put_bytes: AtomicU64,
+    /// Revision of the last finished transaction.
+    current: AtomicI64,
+    part_bytes: AtomicUsize,
+}
+
+impl Shared {
+    pub(crate) fn new(
+        buffer: Arc<Buffer>,
+        index: Index,
+        compacted: i64,
+        current: i64,
+        bump: Option<i64>,
+    ) -> Self {
+        Shared {
+            buffer,
+            index,
+            pins: Pins::new(compacted),
+            hashes: Hashes::default(),
+            has_unindexed_records: AtomicBool::new(false),
+            drift: Mutex::default(),
+            bump: bump.map(OnceLock::from).unwrap_or_default(),
+            put_bytes: AtomicU64::new(0),
+            current: AtomicI64::new(current),
+            part_bytes: AtomicUsize::new(part::LARGE_BYTES),
+        }
+    }
+
+    pub(crate) fn current(&self) -> i64 {
+        self.current.load(Ordering::Acquire)
+    }
+
+    /// The size up to which scattered records are read together.
+    pub(crate) fn part_bytes(&self) -> usize {
+        self.part_bytes.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_part_bytes(&self, bytes: usize) {
+        self.part_bytes.store(bytes, Ordering::Relaxed);
+    }
+
+    /// Pins the current revision.
+    pub(crate) fn pin_current(&self) -> Pin {
+        loop {
+            // Retries if a write and a compaction overtake the revision before it is pinned.
+            if let Some(pin) = self.pins.pin(self.current()) {
+                return pin;
+            }
+        }
+    }
+
+    /// Makes the changes of `revision` visible.
+    pub(crate) fn publish(&self, revision: i64) {
+        assert_eq!(revision, self.current() + 1, "each transaction raises the revision by one");
+        self.current.store(revision, Ordering::Release);
+    }
+}
+
+// The bump marker: the empty record that a restore with `--bump-revision` writes to raise the revision.
+//
+// etcd indexes it as a put of the empty key, which no request can name. So the newest marker survives every
+// compaction and counts in every hash. Here it stays out of the index, and the store remembers its revision.
+
+/// Whether a record of the key table is a bump marker. All others hold at least a key.
+pub(crate) fn is_bump_marker(record: &[u8]) -> bool {
+    record.is_empty()
+}
+
+impl Shared {
+    pub(crate) fn bump_revision(&self) -> Option<i64> {
+        self.bump.get().copied()
+    }
+}
+
+impl Store {
+    /// The revision of the marker that the last restore with `--bump-revision` left, if the store holds one.
+    pub fn bump_revision(&self) -> Option<i64> {
+        self.shared.bump_revision()
+    }
+
+    /// Rewrites a bump marker that an earlier release of this crate compacted away, so that hashes equal
+    /// etcd's again. Returns `false` and changes nothing if the store has a marker, or if `revision` is in
+    /// use or not compacted.
+    ///
+    /// # Errors
+    /// [`Error::Storage`](crate::Error::Storage).
+    #[doc(hidden)]
+    pub fn restore_bump_marker(&self, step: &Step<'_>, revision: i64) -> Result<bool> {
+        let rev_key = Revision::new(revision, 0).to_bytes();
+        let restores = (1..=self.compacted()).contains(&revision)
+            && step.buffer().get(Table::Key, &rev_key)?.is_none()
+            && self.shared.bump.set(revision).is_ok();
+        if restores {
+            // Invalidates the index cache: a start from the cache reads only newer records, and would miss
+            // the marker.
+            if let Some(engine) = step.buffer().engine().resumable() {
+                let _token = self.shared.drift.lock();
+                engine.set_token(None)?;
+            }
+            step.put(Table::Key, Bytes::copy_from_slice(&rev_key), Bytes::new());
+        }
+        Ok(restores)
     }
 }

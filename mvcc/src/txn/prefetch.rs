@@ -8,7 +8,7 @@ use crate::{
     Ranges, Result, Store,
     index::{WALK_KEYS, Walk, span::Target},
     range::{options::Shape, view::View},
-    store::shared::Shared,
+    store::Shared,
     work::Work,
 };
 use oxetcd_api::{

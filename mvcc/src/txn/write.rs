@@ -16,7 +16,7 @@ use crate::{
     lease::LeaseBinding,
     range::view::View,
     record::{self, Record, Tombstones, fetch},
-    store::shared::Shared,
+    store::Shared,
     work::Work,
 };
 use oxetcd_api::{

@@ -17,11 +17,9 @@
 //! }
 //! ```
 
-mod error;
 mod join;
-mod registry;
 mod service;
 
-pub use error::DiscoveryError;
+pub use join::DiscoveryError;
 pub use join::join;
 pub use service::{Security, Service};

@@ -11,7 +11,6 @@
 mod encoder;
 mod headers;
 mod json;
-mod json_error;
 mod requests;
 mod responses;
 mod routes;

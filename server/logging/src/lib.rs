@@ -9,7 +9,6 @@
 //! Field names are logged verbatim, so quote those with hyphens: `"local-member-id" = id`. Wrap lists and
 //! objects in `json`.
 
-mod backups;
 mod error;
 mod file;
 mod json;
@@ -23,7 +22,6 @@ mod output;
 mod rotate;
 mod sampler;
 mod sink;
-mod target;
 mod terminal;
 #[cfg(test)]
 mod tests;
@@ -93,7 +91,7 @@ impl Logging {
     /// `text` formats the lines of standard error, if that is a terminal.
     fn over(
         options: &LogOptions,
-        targets: Vec<Box<dyn target::Target>>,
+        targets: Vec<Box<dyn sink::Target>>,
         text: Option<Arc<TextFormatter>>,
     ) -> Result<Logging, LogError> {
         let has_stderr = options.outputs.contains(&Output::Stderr);

@@ -2,7 +2,7 @@
 
 use crate::{
     LogError, LogStyle, Output, Rotation, file::LogFile, line_writer::LineWriter, rotate::RotatingFile,
-    target::Target,
+    sink::Target,
 };
 use std::{
     io::{self, Write},

@@ -1,6 +1,6 @@
 //! A queue and a thread for one output.
 
-use crate::{Format, Level, Notice, target::Target, terminal::TextFormatter};
+use crate::{Format, Level, Notice, terminal::TextFormatter};
 use crossbeam_channel::{Receiver, Sender, TrySendError, bounded};
 use std::{
     fmt,
@@ -176,4 +176,10 @@ impl Writer {
         // There is nowhere else to say it.
         let _ = io::stderr().write_all(notice.to_line(self.format).as_bytes());
     }
+}
+
+/// A writer of complete lines. It may block, because it runs on its own thread.
+pub(super) trait Target: Send {
+    /// Writes some lines.
+    fn write(&mut self, lines: &[u8]) -> io::Result<()>;
 }

@@ -10,7 +10,6 @@ mod credentials;
 mod doctor;
 mod endpoints;
 mod error;
-mod identity;
 mod live;
 mod opener;
 mod options;

@@ -2,7 +2,6 @@
 
 use super::{
     error::{UsageError, mentions},
-    identity,
     process::Process,
     report::{Kind, Report},
 };
@@ -14,6 +13,7 @@ use std::{
     io,
     os::fd::AsRawFd as _,
     path::Path,
+    thread,
 };
 
 /// A larger file is not read to see what kind it is.
@@ -107,9 +107,8 @@ impl Settings {
         let root = File::open(&process.root)?;
         let prefix = format!("/proc/self/fd/{}", root.as_raw_fd());
         let locate = |path: &str| process.locate_under(Path::new(&prefix), path);
-        let checked = identity::run_as(process.pid, || {
-            Findings::of_settings(&self.command, &self.env, Some(&locate), false)
-        })?;
+        let checked =
+            run_as(process.pid, || Findings::of_settings(&self.command, &self.env, Some(&locate), false))?;
         let (_, mut findings) = checked.map_err(|exit| io::Error::other(exit.stderr))?;
         let Findings { errors, warnings, unknown_keys, denied, .. } = &mut findings;
         for text in [errors, warnings, unknown_keys, denied].into_iter().flatten() {
@@ -225,4 +224,56 @@ fn is_plain_text(text: &str) -> bool {
     let has_key =
         |line: &str| line.starts_with('{') || line.split_whitespace().any(|word| word.ends_with(':'));
     lines.peek().is_some() && !lines.any(has_key)
+}
+
+// Runs checks with another process's user, groups and capabilities, so that the kernel judges file access as
+// it does for that process.
+
+/// Runs `check` on a thread with the identity of process `pid`. On Linux, each thread has its own.
+fn run_as<T: Send>(pid: u32, check: impl FnOnce() -> T + Send) -> io::Result<T> {
+    thread::scope(|scope| {
+        let thread = thread::Builder::new().spawn_scoped(scope, || assume(pid).map(|()| check()))?;
+        thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    })
+}
+
+#[cfg(target_os = "linux")]
+fn assume(pid: u32) -> io::Result<()> {
+    use rustix::{
+        process::{Gid, Pid, Uid, getegid, geteuid, getgroups},
+        thread::{
+            CapabilitySets, capabilities, set_capabilities, set_keep_capabilities, set_thread_gid,
+            set_thread_groups, set_thread_uid,
+        },
+    };
+
+    let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
+    let ids = |field: &str| -> Vec<u32> {
+        let line = status.lines().find_map(|line| line.strip_prefix(field)).unwrap_or_default();
+        line.split_whitespace().filter_map(|id| id.parse().ok()).collect()
+    };
+    // The last id of a line is the one for file access.
+    let user = Uid::from_raw(ids("Uid:").pop().ok_or(io::ErrorKind::InvalidData)?);
+    let group = Gid::from_raw(ids("Gid:").pop().ok_or(io::ErrorKind::InvalidData)?);
+    let groups: Vec<Gid> = ids("Groups:").into_iter().map(Gid::from_raw).collect();
+    let own = capabilities(None)?;
+    let shared = own.permitted & capabilities(Pid::from_raw(pid.cast_signed()))?.effective;
+    // Only what differs is set: the member's own user lacks the right to set anything.
+    let others = |groups: &[Gid]| groups.iter().copied().filter(|other| *other != group).collect::<Vec<_>>();
+    if others(&getgroups()?) != others(&groups) {
+        set_thread_groups(&groups)?;
+    }
+    if getegid() != group {
+        set_thread_gid(group)?;
+    }
+    if geteuid() != user {
+        set_keep_capabilities(true)?;
+        set_thread_uid(user)?;
+    }
+    Ok(set_capabilities(None, CapabilitySets { effective: shared, permitted: shared, ..own })?)
+}
+
+#[cfg(not(target_os = "linux"))]
+fn assume(_: u32) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
 }

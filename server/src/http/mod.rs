@@ -9,7 +9,6 @@ mod decode;
 mod guard;
 mod health;
 mod leases;
-mod log_level;
 mod peer;
 mod peer_certificate;
 mod promote;
@@ -88,8 +87,8 @@ impl Http {
                 let answer = match self.monitoring_route(&request).await {
                     Some(answer) => answer,
                     None if request.uri().path() == RAISE => self.raise_version(&request).await,
-                    None if request.uri().path() == log_level::PATH => {
-                        log_level::answer(&self.member, request).await
+                    None if request.uri().path() == debug::PATH => {
+                        debug::log_level(&self.member, request).await
                     }
                     None => self.client_route(&request).await,
                 };

@@ -14,7 +14,6 @@
 //! writes to storage are returned as `Change`s. All members that apply the same log therefore hold the same
 //! tree. Names, codes and JSON match etcd 3.5 exactly, including its quirks, because clients depend on them.
 
-mod apply;
 mod change;
 mod edit;
 mod error;
@@ -29,7 +28,6 @@ mod path;
 mod saved;
 mod saved_nodes;
 mod stats;
-mod subtree;
 mod time;
 mod tree;
 mod view;
@@ -45,7 +43,7 @@ pub use membership::Elsewhere;
 pub use path::clean;
 pub use saved_nodes::membership_files;
 pub use stats::Stats;
-pub use subtree::Subtree;
 pub use time::format as to_rfc3339;
+pub use tree::Subtree;
 pub use tree::{Condition, Expiry, Tree};
 pub use view::NodeView;

@@ -5,13 +5,14 @@
 //! clients see it.
 
 use crate::{
-    Action, Change, Code, Event, Sink, Stats, Subtree, V2Error, Watch, WatchId,
+    Action, Change, Code, Event, Sink, Stats, V2Error, Watch, WatchId,
     history::History,
     hub::Hub,
     node::{Content, Node},
     path,
     stats::count,
 };
+use oxetcd_api::{etcdserverpb::Request, internal::limits};
 use std::{collections::BTreeSet, sync::Arc};
 
 /// Directories that exist from the start and cannot be changed: the cluster's and the clients'.
@@ -330,5 +331,112 @@ impl Tree {
         for event in self.history.events().filter(|event| event.index() > of.index && !event.refresh) {
             self.hub.replay(event);
         }
+    }
+}
+
+// Applies v2 requests from the raft log.
+//
+// Every member must reach the same tree, so nothing here reads a clock. The time comes from the requests,
+// and keys expire only when the leader logs its time in a `SYNC` request.
+
+impl Tree {
+    /// Tries `request` without storing anything, if no client has ever written to the tree. The caller does
+    /// not log a request that fails here, because etcd 3.6 and later cannot read a log with any v2 entry. A
+    /// failure is counted as [`Tree::apply`] would count it.
+    ///
+    /// # Errors
+    /// When the tree is not in use, and the request would fail.
+    pub fn check_first_write(&mut self, request: &Request) -> Result<(), V2Error> {
+        if self.in_use {
+            return Ok(());
+        }
+        let mut trial = Tree { index: self.index, stats: self.stats, ..Tree::default() };
+        trial.apply(request).map(drop).inspect_err(|_| self.stats = trial.stats)
+    }
+
+    /// Applies a request from the Raft log, at the request's own timestamp. A request without one, as etcd's
+    /// servers send, uses the latest timestamp seen. Returns `None` for requests without a response.
+    ///
+    /// # Errors
+    /// When the operation fails.
+    pub fn apply(&mut self, request: &Request) -> Result<Option<Arc<Event>>, V2Error> {
+        if request.time() != 0 {
+            self.last_time = self.last_time.max(request.time());
+        }
+        let now = self.last_time;
+        let path = request.path();
+        let condition = Condition { prev_value: request.prev_value(), prev_index: request.prev_index() };
+        let conditional = condition != Condition::default();
+        let at = Some(request.expiration()).filter(|at| *at != 0);
+        let expiry = Expiry { at, refresh: request.refresh() };
+        let content = (!request.dir()).then(|| request.val());
+        match request.method() {
+            // A `POST` creates an in-order key below `path`.
+            "POST" => self.create(path, content, true, expiry, now).map(Some),
+            "PUT" => match request.prev_exist {
+                Some(false) => self.create(path, content, false, expiry, now).map(Some),
+                Some(true) if !conditional => self.update(path, request.val(), expiry, now).map(Some),
+                None if !conditional => self.set(path, content, expiry, now).map(Some),
+                _ => self.compare_and_swap(path, condition, request.val(), expiry, now).map(Some),
+            },
+            "DELETE" if conditional => self.compare_and_delete(path, condition, now).map(Some),
+            "DELETE" => self.delete(path, request.dir(), request.recursive(), now).map(Some),
+            "QGET" => self.get(path, request.recursive(), now).map(|event| Some(Arc::new(event))),
+            "SYNC" => {
+                self.expire(request.time());
+                Ok(None)
+            }
+            _ => Ok(None),
+        }
+    }
+}
+
+// A snapshot of one node and its descendants, which is listed without access to the tree.
+
+/// A node as of one index. Later changes of the tree do not affect it.
+#[derive(Debug)]
+pub struct Subtree {
+    pub(crate) node: Node,
+    pub(crate) path: String,
+    pub(crate) index: u64,
+    pub(crate) lists_hidden: bool,
+}
+
+impl Subtree {
+    /// Makes [`Subtree::get`] include the names that begin with an underscore.
+    #[must_use]
+    pub fn with_hidden(self) -> Self {
+        Subtree { lists_hidden: true, ..self }
+    }
+
+    /// The response to a read of it.
+    ///
+    /// # Errors
+    /// When it is nested too deeply.
+    pub fn get(&self, recursive: bool, now: i64) -> Result<Event, V2Error> {
+        let node = self.node.listing(&self.path, recursive, self.lists_hidden, now).ok_or_else(|| {
+            let cause = format!("recursive: more than {} nested directories", limits::V2_LEVELS);
+            V2Error::new(Code::InvalidField, cause, self.index)
+        })?;
+        Ok(Event { node: Some(node), etcd_index: self.index, ..Event::new(Action::Get, &self.path, 0, 0) })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::{Expiry, Tree};
+
+    #[test]
+    fn later_writes_do_not_show_in_a_listing_that_has_begun() {
+        let mut tree = Tree::default();
+        let set =
+            |tree: &mut Tree, path, value| tree.set(path, Some(value), Expiry::default(), 0).expect("a file");
+        set(&mut tree, "/1/d/e/a", "old");
+        let before = tree.get("/1/d", true, 0);
+        let subtree = tree.begin_get("/1/d").expect("it exists");
+        set(&mut tree, "/1/d/e/a", "new");
+        set(&mut tree, "/1/d/b", "new");
+        assert_eq!(subtree.get(true, 0), before);
+        assert_ne!(tree.get("/1/d", true, 0), before);
     }
 }

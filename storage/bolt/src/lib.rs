@@ -30,7 +30,6 @@ mod plan;
 mod prefetch;
 mod read_ahead;
 mod reader;
-mod retire;
 mod source;
 mod tree;
 mod walk;

@@ -35,7 +35,6 @@ mod cache;
 mod census;
 #[cfg(feature = "contract")]
 pub mod contract;
-mod database;
 mod engine;
 mod error;
 mod format;
@@ -47,7 +46,6 @@ pub mod memory;
 mod open;
 mod options;
 mod read;
-mod removed;
 mod restore;
 mod shared;
 mod store;

@@ -1,6 +1,5 @@
 #![doc = include_str!("../README.md")]
 
-mod checkpoint;
 mod copy;
 mod engine;
 mod env;

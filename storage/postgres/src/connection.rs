@@ -3,11 +3,11 @@
 //! It has no task of its own. The caller's future does its I/O, so dropping a call closes the socket.
 
 use crate::{
-    cancel::Target,
     error::{Error, Result},
     settings::{Host, Settings},
-    tls::{Connector, Stream},
+    tls::{Connector, Lingering, Stream},
 };
+use oxetcd_tls::ClientTls;
 use std::{
     collections::{HashMap, hash_map::Entry},
     error::Error as _,
@@ -15,12 +15,16 @@ use std::{
     io,
     net::IpAddr,
     pin::pin,
+    sync::Arc,
     task::{Context, Poll, Waker},
     time::Duration,
 };
-use tokio::time::{Instant, sleep, timeout};
+use tokio::{
+    net::{TcpStream, UnixStream},
+    time::{Instant, sleep, timeout},
+};
 use tokio_postgres::{
-    AsyncMessage, Client, Config, Row, Socket, Statement,
+    AsyncMessage, CancelToken, Client, Config, Row, Socket, Statement,
     config::SslMode,
     error::{DbError, Severity, SqlState},
     types::{ToSql, Type},
@@ -152,7 +156,7 @@ impl Connection {
     }
 
     /// [`Connection::query_within`], but the first call with `key` prepares the statement. Use it through
-    /// [`Prepared`](crate::prepared::Prepared).
+    /// [`Prepared`](crate::log::Prepared).
     pub(crate) async fn query_prepared(
         &mut self,
         limit: Duration,
@@ -274,5 +278,30 @@ impl Driver {
                 None => return Poll::Ready(Error::Disconnected),
             }
         }
+    }
+}
+
+// Asks a server to cancel a session's statement, on a connection of its own.
+
+/// The server that a session is on.
+pub(crate) struct Target {
+    pub(crate) host: Host,
+    pub(crate) address: Option<IpAddr>,
+    pub(crate) tls: Option<Arc<ClientTls>>,
+}
+
+impl Target {
+    /// Returns when the server has handled the request.
+    pub(crate) async fn cancel(&self, token: &CancelToken) -> io::Result<()> {
+        let Host { name, port, .. } = &self.host;
+        let connector = Connector::new(self.tls.clone(), name);
+        let sent = if self.host.is_unix() {
+            let socket = UnixStream::connect(format!("{name}/.s.PGSQL.{port}")).await?;
+            token.cancel_query_raw(Lingering(socket), connector).await
+        } else {
+            let address = self.address.map_or_else(|| name.clone(), |address| address.to_string());
+            token.cancel_query_raw(Lingering(TcpStream::connect((address, *port)).await?), connector).await
+        };
+        sent.map_err(io::Error::other)
     }
 }

@@ -23,7 +23,6 @@
 //!   is.
 //! * Keys and values are always passed as parameters, never as part of the SQL text.
 
-mod cancel;
 mod connection;
 mod connection_set;
 mod database;
@@ -31,14 +30,12 @@ mod error;
 mod hosts;
 mod log;
 mod pool;
-mod prepared;
 mod records;
 mod row_limit;
 mod schema;
 mod settings;
 mod setup;
 mod tls;
-mod uplink;
 
 pub use database::{Contents, Database, Inspection};
 pub use settings::{Settings, SettingsError};

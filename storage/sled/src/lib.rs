@@ -1,6 +1,5 @@
 #![doc = include_str!("../README.md")]
 
-mod blobs;
 mod cleaner;
 mod durable;
 mod engine;

@@ -15,11 +15,8 @@ pub(crate) mod end_point;
 mod error;
 mod extensions;
 mod hostname;
-mod ip_ranges;
-mod mailbox;
 mod name_constraints;
 mod policy;
-mod signatures;
 mod time;
 
 pub(crate) use certificate::Certificate;

@@ -1,11 +1,9 @@
 //! The names that an authority permits or excludes for all certificates below it.
 
 use super::{
-    alt_names::{AltNames, DNS, EMAIL, IP, URI, is_domain},
+    alt_names::{AltNames, DNS, EMAIL, IP, URI, address, is_domain},
     der::{Reader, ascii, constructed},
     error::NameError,
-    ip_ranges::{IpRange, IpRanges},
-    mailbox::Mailbox,
 };
 use std::{fmt::Display, net::IpAddr};
 
@@ -147,4 +145,115 @@ fn parent(name: &str) -> Option<&str> {
 fn is_within(name: &str, domain: &str) -> bool {
     let ends_label = |front: &str| front.is_empty() || front.ends_with('.') || domain.starts_with('.');
     domain.is_empty() || name.strip_suffix(domain).is_some_and(ends_label)
+}
+
+// The IP ranges of a name constraint.
+//
+// Go searches a sorted list and compares one candidate. That is plain containment unless a range has host
+// bits set or maps IPv4 into IPv6; for those, only the same search gives the same verdict.
+
+/// An address, which may have host bits set, and the number of those bits.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct IpRange {
+    start: IpAddr,
+    host_bits: u32,
+}
+
+impl IpRange {
+    /// Parses an address followed by its mask.
+    pub(super) fn parse(octets: &[u8]) -> Option<IpRange> {
+        let (start, mask) = octets.split_at(octets.len() / 2);
+        let start = address(start).filter(|_| start.len() == mask.len())?;
+        let host_mask = mask.iter().fold(0u128, |bits, byte| bits << 8 | u128::from(!byte));
+        let host_bits = host_mask.trailing_ones();
+        (host_bits == host_mask.count_ones()).then_some(IpRange { start, host_bits })
+    }
+
+    fn contains(&self, address: IpAddr) -> bool {
+        let difference = match (self.start.to_canonical(), address.to_canonical()) {
+            (IpAddr::V4(start), IpAddr::V4(address)) => u128::from(start.to_bits() ^ address.to_bits()),
+            (IpAddr::V6(start), IpAddr::V6(address)) => start.to_bits() ^ address.to_bits(),
+            _ => return false,
+        };
+        difference & !self.host_mask() == 0
+    }
+
+    fn host_mask(&self) -> u128 {
+        u128::MAX.unbounded_shr(128 - self.host_bits)
+    }
+
+    fn end(&self) -> IpAddr {
+        match self.start {
+            IpAddr::V4(start) => IpAddr::V4((start.to_bits() | self.host_mask() as u32).into()),
+            IpAddr::V6(start) => IpAddr::V6((start.to_bits() | self.host_mask()).into()),
+        }
+    }
+}
+
+/// Ranges in order, without those that lie within their predecessor.
+#[derive(Debug, Default)]
+pub(super) struct IpRanges(Vec<IpRange>);
+
+impl IpRanges {
+    pub(super) fn new(mut ranges: Vec<IpRange>) -> IpRanges {
+        ranges.sort_by_key(|range| (range.start, std::cmp::Reverse(range.host_bits)));
+        ranges.dedup_by(|next, kept| {
+            next.start.is_ipv4() == kept.start.is_ipv4()
+                && kept.contains(next.start)
+                && kept.contains(next.end())
+        });
+        IpRanges(ranges)
+    }
+
+    /// Whether a range contains `address`, by Go's search; `None` if there are no ranges.
+    pub(super) fn contain(&self, address: IpAddr) -> Option<bool> {
+        let (v4, v6) = self.0.split_at(self.0.partition_point(|range| range.start.is_ipv4()));
+        let family = if address.is_ipv4() { v4 } else { v6 };
+        let candidate = family.partition_point(|range| range.start <= address).saturating_sub(1);
+        (!self.0.is_empty()).then(|| family.get(candidate).is_some_and(|range| range.contains(address)))
+    }
+}
+
+// E-mail addresses as RFC 2821 writes them, for name constraints.
+
+/// An address in the form in which two are compared.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Mailbox {
+    /// Without quotes and backslashes.
+    local: String,
+    /// In lower case.
+    pub(super) domain: String,
+}
+
+impl Mailbox {
+    pub(super) fn parse(text: &str) -> Option<Mailbox> {
+        let (local, domain) = match text.strip_prefix('"') {
+            Some(quoted) => {
+                let is_text = |character| !matches!(character, '\0' | '\n' | '\r');
+                let (local, rest) = until('"', quoted, |character| is_text(character) && character != '\t')?;
+                (local.chars().all(is_text).then_some(local)?, rest.strip_prefix('@')?)
+            }
+            None => {
+                let is_atom = |character: char| {
+                    character.is_ascii_alphanumeric() || "!#$%&'*+-/=?^_`{|}~.".contains(character)
+                };
+                until('@', text, is_atom).filter(|(local, _)| !local.split('.').any(str::is_empty))?
+            }
+        };
+        is_domain(domain).then(|| Mailbox { local, domain: domain.to_ascii_lowercase() })
+    }
+}
+
+/// Splits at the first `end` that no backslash escapes. Characters before it must be `allowed` or escaped.
+fn until(end: char, text: &str, allowed: impl Fn(char) -> bool) -> Option<(String, &str)> {
+    let mut plain = String::new();
+    let mut characters = text.chars();
+    loop {
+        match characters.next()? {
+            '\\' => plain.push(characters.next()?),
+            character if character == end => return Some((plain, characters.as_str())),
+            character if allowed(character) => plain.push(character),
+            _ => return None,
+        }
+    }
 }

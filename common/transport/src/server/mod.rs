@@ -7,7 +7,6 @@
 mod accept;
 mod activity;
 mod batch;
-mod bind_error;
 mod burst;
 mod coalesce;
 mod connection;
@@ -20,7 +19,6 @@ mod http1_only;
 mod inflated;
 mod listener;
 mod memory;
-mod probe;
 mod refusals;
 mod remote;
 mod routing;
@@ -33,7 +31,6 @@ pub mod unary;
 pub use crate::limits::DEFAULT_PING_TIMEOUT;
 pub use crate::messages::message_too_large;
 pub use accept::{ConnectionLimits, Handler, Policy, ResponseFuture, boxed, serve};
-pub use bind_error::BindError;
 pub use burst::Burst;
 pub use connection::Connection;
 pub use descriptors::{
@@ -41,6 +38,7 @@ pub use descriptors::{
 };
 pub use drained::Drained;
 pub use inflated::{inflated, inflated_unary, is_compressed};
+pub use listener::BindError;
 pub use listener::{Listener, bind_all};
 pub use memory::{Account, BodyError, Charge, Exhausted, read_body};
 pub use refusals::refusal_counts;

@@ -4,7 +4,6 @@
 //! sender advertises are tracked, so that this member can respond to it. A joining member needs that, because
 //! it hears from its peers before it has read about them in the log.
 
-mod answer;
 mod body;
 
 pub use body::PeerBody;
@@ -21,13 +20,18 @@ use crate::{
     stream_kind::Kind,
     table::Registry,
 };
-use answer::{forbidden, no_content, not_allowed, probing, text};
 use bytes::Bytes;
-use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode};
+use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header};
 use http_body::Body;
 use http_body_util::{BodyExt, Limited};
+use jiff::Timestamp;
 use oxetcd_consensus::raftpb::Message;
-use std::{fmt, path::PathBuf, sync::Arc, time::Instant};
+use std::{
+    fmt,
+    path::PathBuf,
+    sync::Arc,
+    time::{Instant, SystemTime},
+};
 
 type Answer = Response<PeerBody>;
 
@@ -265,4 +269,46 @@ fn accept(registry: &Registry, message: &Message) -> Result<PathBuf, ReceiveErro
     let index = index.ok_or(ReceiveError::NoSnapshot)?;
     tracing::info!(from = %Id(message.from()), index, "receiving a snapshot");
     Ok(registry.common.host.snapshot_path(index))
+}
+
+// Short responses, worded as etcd peers expect them.
+
+/// A one-line plain-text response, meant for the peer's log.
+fn text(status: StatusCode, text: &str) -> Answer {
+    let mut answer = with_type(status, "text/plain; charset=utf-8", format!("{text}\n"));
+    answer.headers_mut().insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+    answer
+}
+
+/// Rejects a message with 403.
+fn forbidden(why: Rejection) -> Answer {
+    with_type(StatusCode::FORBIDDEN, "application/json", format!("{{\"message\":\"{why}\"}}"))
+}
+
+fn no_content() -> Answer {
+    let mut answer = Response::new(PeerBody::text(""));
+    *answer.status_mut() = StatusCode::NO_CONTENT;
+    answer
+}
+
+fn not_allowed(method: &Method) -> Answer {
+    let mut answer = text(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed");
+    if let Ok(method) = HeaderValue::from_str(method.as_str()) {
+        answer.headers_mut().insert(header::ALLOW, method);
+    }
+    answer
+}
+
+/// The response to a probe, with the local time.
+fn probing() -> Answer {
+    let now = Timestamp::try_from(SystemTime::now()).unwrap_or_default();
+    let body = format!("{{\"OK\":true,\"Now\":\"{now:.9}\"}}\n");
+    with_type(StatusCode::OK, "text/plain; charset=utf-8", body)
+}
+
+fn with_type(status: StatusCode, content_type: &'static str, body: String) -> Answer {
+    let mut answer = Response::new(PeerBody::text(body));
+    *answer.status_mut() = status;
+    answer.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type));
+    answer
 }

@@ -7,20 +7,20 @@
 
 mod content;
 mod file;
-mod names;
-
-use std::collections::{BTreeMap, BTreeSet};
-use std::io;
-use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-
-use content::Content;
-use file::MemFile;
-use names::{NameChange, Names, moved};
-use rand_xoshiro::SplitMix64;
-use rand_xoshiro::rand_core::{Rng, SeedableRng};
 
 use super::{Disk, DiskFile, Open};
+use content::Content;
+use file::MemFile;
+use rand_xoshiro::{
+    SplitMix64,
+    rand_core::{Rng, SeedableRng},
+};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io,
+    path::{Path, PathBuf},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
 
 /// A one-time failure of a mutating operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -275,5 +275,53 @@ impl Disk for MemDisk {
             state.durable_names.apply(&change);
         }
         Ok(())
+    }
+}
+
+/// Files by path, each with the number of its content, and directories.
+#[derive(Clone, Default)]
+struct Names {
+    files: BTreeMap<PathBuf, u64>,
+    dirs: BTreeSet<PathBuf>,
+}
+
+/// A change of directory entries.
+#[derive(Clone)]
+enum NameChange {
+    File(PathBuf, u64),
+    Dir(PathBuf),
+    Rename(PathBuf, PathBuf),
+    Remove(PathBuf),
+}
+
+/// Where `path` is after `from` was renamed to `to`; `None` if it is not under `from`.
+fn moved(path: &Path, from: &Path, to: &Path) -> Option<PathBuf> {
+    path.strip_prefix(from)
+        .ok()
+        .map(|rest| if rest.as_os_str().is_empty() { to.into() } else { to.join(rest) })
+}
+
+impl Names {
+    fn apply(&mut self, change: &NameChange) {
+        match change {
+            NameChange::File(path, id) => drop(self.files.insert(path.clone(), *id)),
+            NameChange::Dir(path) => drop(self.dirs.insert(path.clone())),
+            NameChange::Rename(from, to) => {
+                let under = |path: &&PathBuf| path.starts_with(from);
+                for path in self.files.keys().filter(under).cloned().collect::<Vec<_>>() {
+                    if let (Some(id), Some(new)) = (self.files.remove(&path), moved(&path, from, to)) {
+                        self.files.insert(new, id);
+                    }
+                }
+                for path in self.dirs.iter().filter(under).cloned().collect::<Vec<_>>() {
+                    self.dirs.remove(&path);
+                    self.dirs.extend(moved(&path, from, to));
+                }
+            }
+            NameChange::Remove(gone) => {
+                self.files.retain(|path, _| !path.starts_with(gone));
+                self.dirs.retain(|path| !path.starts_with(gone));
+            }
+        }
     }
 }

@@ -12,7 +12,7 @@ use crate::{
         gather::{self, Location},
         part,
     },
-    store::shared::Shared,
+    store::Shared,
     work::Work,
 };
 use std::{

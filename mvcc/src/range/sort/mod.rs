@@ -23,7 +23,7 @@ use crate::{
         keys_only::KeysOnly,
         part::{self, Part},
     },
-    store::shared::Shared,
+    store::Shared,
     work::{self, Work},
 };
 use oxetcd_api::etcdserverpb::{

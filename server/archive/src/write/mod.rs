@@ -7,7 +7,6 @@ mod member;
 mod saved;
 #[cfg(test)]
 mod tests;
-mod witness;
 
 pub use batch::Batch;
 

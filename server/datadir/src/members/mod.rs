@@ -18,7 +18,6 @@ mod establish;
 mod membership;
 mod names;
 mod refusal;
-mod repair;
 mod replay;
 #[cfg(test)]
 mod tests;

@@ -2,7 +2,7 @@
 
 use crate::{
     FATAL, Format, Level, LogOptions, LogStyle, Logging, Notice, Output, Rotation, json, layer::ZapLayer,
-    log_notices, target::Target,
+    log_notices, sink::Target,
 };
 use crossbeam_channel::{Receiver, Sender, bounded};
 use serde_json::{Value, json as value};

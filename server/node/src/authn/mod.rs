@@ -1,15 +1,12 @@
 //! Authentication state that is local to a member, not replicated.
 
-mod options;
 pub(crate) mod passwords;
 mod revocations;
-mod subscribers;
 mod tokens;
 
 use crate::FatalError;
-use options::TokenOptions;
-use oxetcd_auth::{Caller, JwtError};
-use oxetcd_config::Config;
+use oxetcd_auth::{AuthStore, Caller, JwtError, JwtMethod};
+use oxetcd_config::{Config, parse_duration};
 use oxetcd_machine::AuthChange;
 use oxetcd_metrics::QueueMetrics;
 use parking_lot::Mutex;
@@ -17,11 +14,17 @@ use passwords::Passwords;
 use rand::RngExt;
 use revocations::Revocations;
 use std::{
-    sync::atomic::{AtomicU64, Ordering},
+    collections::{BTreeMap, HashMap},
+    path::PathBuf,
+    str::FromStr,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
     time::Duration,
 };
-use subscribers::Subscribers;
 use tokens::Tokens;
+use tokio::sync::Notify;
 
 /// The alphabet of simple tokens.
 const LETTERS: &[u8] = b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
@@ -151,6 +154,120 @@ impl Logins {
         self.tokens.reload(metrics);
         if let Tokens::Simple(tokens) = &self.tokens {
             tokens.sweep(now_ms);
+        }
+    }
+}
+
+// Parses `--auth-token`: the token type, and for JWT the signing method and key files.
+
+/// The token type.
+#[derive(Clone, Debug)]
+pub(crate) enum TokenOptions {
+    /// A random string, replicated to all members.
+    Simple,
+    /// A signed JSON Web Token.
+    Jwt { method: JwtMethod, public_key: Option<PathBuf>, private_key: Option<PathBuf>, ttl: Duration },
+    /// No tokens: only client certificates identify callers.
+    None,
+}
+
+/// The default lifetime of a JWT.
+const JWT_TTL: Duration = Duration::from_secs(300);
+
+impl FromStr for TokenOptions {
+    type Err = FatalError;
+
+    fn from_str(text: &str) -> Result<Self, FatalError> {
+        let mut parts = text.split(',');
+        let kind = parts.next().unwrap_or_default();
+        let mut options = BTreeMap::new();
+        for part in parts {
+            let (name, value) = part.split_once('=').ok_or(FatalError::TokenOptions)?;
+            if value.contains('=') || options.insert(name, value).is_some() {
+                return Err(FatalError::TokenOptions);
+            }
+        }
+        match kind {
+            "simple" => Ok(TokenOptions::Simple),
+            "" => Ok(TokenOptions::None),
+            "jwt" => jwt(&options),
+            _ => Err(FatalError::TokenOptions),
+        }
+    }
+}
+
+fn jwt(options: &BTreeMap<&str, &str>) -> Result<TokenOptions, FatalError> {
+    let given = |name: &str| options.get(name).copied().filter(|value| !value.is_empty());
+    let method = given("sign-method").unwrap_or_default();
+    let ttl = given("ttl").map(|ttl| parse_duration(ttl).ok_or(FatalError::TokenOptions)).transpose()?;
+    Ok(TokenOptions::Jwt {
+        method: method.parse().map_err(|_| FatalError::TokenOptions)?,
+        public_key: given("pub-key").map(PathBuf::from),
+        private_key: given("priv-key").map(PathBuf::from),
+        ttl: ttl.unwrap_or(JWT_TTL),
+    })
+}
+
+// Tells watch streams about changes of the users whom they serve, and about no others.
+//
+// A change costs one comparison for each user that has streams, however many streams that user has.
+
+/// The streams of each user. An anonymous stream has no user, and cares only whether auth is enabled.
+#[derive(Default)]
+pub(crate) struct Subscribers(Mutex<HashMap<Option<String>, Streams>>);
+
+struct Streams {
+    known: Standing,
+    /// By the address of the `Notify`.
+    signals: HashMap<usize, Arc<Notify>>,
+}
+
+/// Everything about a user on which a watcher depends.
+#[derive(PartialEq)]
+struct Standing {
+    is_auth_enabled: bool,
+    rights_revision: Option<u64>,
+    password: Option<Vec<u8>>,
+}
+
+impl Standing {
+    fn of(auth: &AuthStore, user: Option<&str>) -> Self {
+        Standing {
+            is_auth_enabled: auth.is_enabled(),
+            rights_revision: user.and_then(|user| auth.rights_revision(user)),
+            password: user.and_then(|user| auth.password_of(user).ok()).map(|(hash, _)| hash),
+        }
+    }
+}
+
+impl Subscribers {
+    /// Notifies `signal` of later changes of `user`, until it is [removed](Subscribers::remove).
+    pub(crate) fn add(&self, auth: &AuthStore, user: Option<&str>, signal: &Arc<Notify>) {
+        let new = || Streams { known: Standing::of(auth, user), signals: HashMap::new() };
+        let mut users = self.0.lock();
+        let streams = users.entry(user.map(str::to_owned)).or_insert_with(new);
+        streams.signals.insert(Arc::as_ptr(signal).addr(), signal.clone());
+    }
+
+    pub(crate) fn remove(&self, user: &Option<String>, signal: &Arc<Notify>) {
+        let mut users = self.0.lock();
+        let Some(streams) = users.get_mut(user) else { return };
+        streams.signals.remove(&Arc::as_ptr(signal).addr());
+        if streams.signals.is_empty() {
+            users.remove(user);
+        }
+    }
+
+    /// Call it after each change of `auth`.
+    pub(crate) fn notify(&self, auth: &AuthStore) {
+        for (user, streams) in &mut *self.0.lock() {
+            let now = Standing::of(auth, user.as_deref());
+            if now != streams.known {
+                streams.known = now;
+                for signal in streams.signals.values() {
+                    signal.notify_one();
+                }
+            }
         }
     }
 }

@@ -7,11 +7,10 @@ mod context;
 mod credentials;
 mod identify;
 mod login;
-mod user_slot;
 
 pub use context::Context;
 pub use credentials::Credentials;
+pub use credentials::UserSlot;
 pub(crate) use identify::{AsUser, permissions};
 pub(crate) use identify::{Authorizer, check_unchanged};
 pub use login::Login;
-pub use user_slot::UserSlot;

@@ -15,7 +15,6 @@
 pub(crate) mod datastore;
 pub(crate) mod dry_run;
 pub(crate) mod earlier_data;
-mod export_pace;
 mod force_new_cluster;
 mod forced_bump;
 mod held_dir;

@@ -3,7 +3,6 @@
 use super::{
     ReadPath, WritePath,
     deferred::Deferred,
-    previous_len,
     range::{self, EncodedRange},
     range_stream::{self, RangePages},
     read::{Query, for_each_executed_range, read},
@@ -20,10 +19,10 @@ use crate::{
 };
 use oxetcd_api::etcdserverpb::{
     CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse,
-    RangeRequest, RangeResponse, TxnRequest, TxnResponse, response_op::Response,
+    RangeRequest, RangeResponse, TxnRequest, TxnResponse, request_op::Request, response_op::Response,
 };
 use oxetcd_auth::Caller;
-use oxetcd_mvcc::check;
+use oxetcd_mvcc::{Store, check};
 use std::sync::Arc;
 
 /// Reads, writes and compacts keys. Reads are linearizable unless the request says `serializable`.
@@ -186,18 +185,18 @@ impl Keys<'_> {
 
     /// The size of the previous value that a put would return or write again now, in bytes.
     pub fn previous_len_of_put(self, request: &PutRequest) -> usize {
-        previous_len::of_put(self.database.machine().store(), request)
+        put_previous_len(self.database.machine().store(), request)
     }
 
     /// The size of the previous value that the deletion of a single key would return now, in bytes.
     pub fn previous_len_of_delete(self, request: &DeleteRangeRequest) -> usize {
-        previous_len::of_delete(self.database.machine().store(), request)
+        delete_previous_len(self.database.machine().store(), request)
     }
 
     /// The size of the previous values that a transaction's single-key writes would return or write again
     /// now, in bytes.
     pub fn previous_len_of_txn(self, request: &TxnRequest) -> usize {
-        previous_len::of_txn(self.database.machine().store(), request)
+        txn_previous_len(self.database.machine().store(), request)
     }
 
     /// Discards the history before a revision. Needs the root role.
@@ -234,4 +233,30 @@ fn only_deletion(
         }),
         _ => Err(Error::UnexpectedResponse),
     }
+}
+
+// Measures the previous values that single-key writes will return or write again. These values can be far
+// larger than the request, and reading them cannot be deferred.
+
+fn put_previous_len(store: &Store, put: &PutRequest) -> usize {
+    let copies = usize::from(put.prev_kv) + usize::from(put.ignore_value);
+    if copies > 0 { copies * store.record_len(&put.key) } else { 0 }
+}
+
+fn delete_previous_len(store: &Store, delete: &DeleteRangeRequest) -> usize {
+    if delete.prev_kv && delete.range_end.is_empty() { store.record_len(&delete.key) } else { 0 }
+}
+
+/// The total size of the previous values in the larger branch of `txn`, in bytes.
+fn txn_previous_len(store: &Store, txn: &TxnRequest) -> usize {
+    let branches = [&txn.success, &txn.failure].map(|branch| {
+        let lengths = branch.iter().map(|operation| match &operation.request {
+            Some(Request::RequestPut(put)) => put_previous_len(store, put),
+            Some(Request::RequestDeleteRange(delete)) => delete_previous_len(store, delete),
+            Some(Request::RequestTxn(nested)) => txn_previous_len(store, nested),
+            _ => 0,
+        });
+        lengths.sum::<usize>()
+    });
+    branches[0].max(branches[1])
 }

@@ -4,19 +4,18 @@
 //! or verified here first, so that only hashes are proposed. Revoked tokens are rejected here too.
 
 use super::{
-    WritePath, regrant,
+    WritePath,
     write::{entry, response, write},
 };
-use crate::authz::Login;
 use crate::{
     Error,
-    authz::{Authorizer, Context},
+    authz::{Authorizer, Context, Login},
     health::Retries,
 };
 use base64::{Engine, engine::general_purpose::STANDARD};
 use oxetcd_api::{
-    authpb::permission::Type,
-    etcdserverpb::{self as pb, InternalAuthenticateRequest},
+    authpb::{Permission, permission::Type},
+    etcdserverpb::{self as pb, InternalAuthenticateRequest, RangeRequest},
     internal::limits,
 };
 use oxetcd_auth::{AuthError, Caller};
@@ -106,7 +105,7 @@ impl Users<'_> {
             context.read_barrier(self.authorizer).await?;
             if self.authorizer.machine().auth().would_keep_right(&request.name, grant) {
                 context.require_admin(self.authorizer).await?;
-                return Err(Error::PermissionKept(regrant::advice(&request.name, grant)));
+                return Err(Error::PermissionKept(regrant_advice(&request.name, grant)));
             }
         }
         self.propose(context, entry!(auth_role_grant_permission: request)).await?;
@@ -248,4 +247,51 @@ impl Users<'_> {
 /// Rejects a name that a snapshot file could not hold as a key.
 fn check_length(kind: &'static str, name: &str) -> Result<(), Error> {
     if name.len() > limits::AUTH_NAME_BYTES { Err(Error::NameTooLong(kind)) } else { Ok(()) }
+}
+
+// Builds the `etcdctl` commands that replace a role's permission. They are suggested when a grant is refused
+// because the role would keep a right that the grant omits.
+
+/// Longer words are not quoted in an error, whose text travels in a header of limited size.
+const WORD_BYTES: usize = 256;
+
+/// Tells how to give `role` only the rights of `grant` on its range.
+fn regrant_advice(role: &str, grant: &Permission) -> String {
+    let commands =
+        commands(role, grant).map(|commands| format!(", with the same connection flags: {commands}"));
+    format!("revoke it, and then grant again{}", commands.unwrap_or_default())
+}
+
+/// Returns the commands, or `None` if the permission cannot be written on a command line.
+fn commands(role: &str, grant: &Permission) -> Option<String> {
+    let kind = Type::try_from(grant.perm_type).ok()?.as_str_name().to_lowercase();
+    let (flag, keys): (_, Vec<&[u8]>) = match (&grant.key[..], &grant.range_end[..]) {
+        // etcdctl takes the empty key for the lowest one.
+        ([0], []) => ("", vec![b""]),
+        ([0], [0]) => (" --prefix", vec![b""]),
+        (key, []) => ("", vec![key]),
+        (key, [0]) => (" --from-key", vec![key]),
+        (key, end) if RangeRequest::prefix(grant.key.clone()).range_end == end => (" --prefix", vec![key]),
+        (key, end) => ("", vec![key, end]),
+    };
+    let looks_like_flag = role.starts_with('-') || keys.iter().any(|key| key.starts_with(b"-"));
+    let (before, after) = if looks_like_flag { (format!("{flag} --"), "") } else { (String::new(), flag) };
+    let role = shell_word(role.as_bytes())?;
+    let keys = keys.into_iter().map(shell_word).collect::<Option<Vec<_>>>()?.join(" ");
+    Some(format!(
+        "etcdctl role revoke-permission{before} {role} {keys}{after} && \
+         etcdctl role grant-permission{before} {role} {kind} {keys}{after}"
+    ))
+}
+
+fn shell_word(word: &[u8]) -> Option<String> {
+    if word.len() > WORD_BYTES || word.contains(&0) {
+        return None;
+    }
+    let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"/._-:".contains(byte);
+    Some(match str::from_utf8(word) {
+        Ok(text) if !text.is_empty() && word.iter().all(is_plain) => text.to_owned(),
+        Ok(text) if !text.contains(char::is_control) => format!("'{}'", text.replace('\'', r"'\''")),
+        _ => format!("$'{}'", word.escape_ascii()),
+    })
 }

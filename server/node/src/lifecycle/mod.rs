@@ -17,7 +17,6 @@
 //! last proposals need both.
 
 mod checks;
-mod closer;
 mod open_copy;
 mod running;
 mod starting;
@@ -26,7 +25,7 @@ pub use checks::{
     DataCheck, check_archive, check_auth_tokens, check_data, check_datastore, check_initial_cluster,
     check_tls, probe_archive,
 };
-pub use closer::Closer;
 pub use open_copy::{Served, open_copy, scan_limit_bytes};
+pub use running::Closer;
 pub use running::RunningNode;
 pub use starting::{OpenedNode, PreparedNode};

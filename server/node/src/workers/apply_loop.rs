@@ -9,7 +9,6 @@
 
 use super::{
     CommitLoop, CompactLoop,
-    alarm_log::AlarmLog,
     apply_meter::{self, ApplyMeter},
 };
 use crate::{
@@ -25,10 +24,11 @@ use crate::{
 };
 use bytes::Bytes;
 use crossbeam_channel::Receiver;
+use oxetcd_api::etcdserverpb::AlarmMember;
 use oxetcd_archive::{Archiver, Batch};
 use oxetcd_auth::AuthStore;
 use oxetcd_limits::{CodePath, Limit};
-use oxetcd_machine::{AuthChange, Effects, Failure, Kind, Machine, Outcome, meta::Applied};
+use oxetcd_machine::{Alarms, AuthChange, Effects, Failure, Kind, Machine, Outcome, meta::Applied};
 use oxetcd_metrics::Metrics;
 use oxetcd_mvcc::Compaction;
 use oxetcd_storage::Durability;
@@ -331,5 +331,30 @@ impl BatchObserver for Observer<'_> {
         if let Some(batch) = self.archived {
             batch.finish();
         }
+    }
+}
+
+// Logs the alarms that are raised and disarmed, whether by an entry, by a snapshot or before the start.
+
+/// The alarms that were logged as raised.
+#[derive(Default)]
+pub(super) struct AlarmLog(Vec<AlarmMember>);
+
+impl AlarmLog {
+    /// Logs the changes since the last call.
+    pub(super) fn update(&mut self, alarms: &Alarms) {
+        let raised = alarms.list(None);
+        if raised == self.0 {
+            return;
+        }
+        for new in raised.iter().filter(|alarm| !self.0.contains(alarm)) {
+            let from = format!("{:x}", new.member_id);
+            tracing::warn!(alarm = new.alarm().as_str_name(), from, "alarm raised");
+        }
+        for old in self.0.iter().filter(|alarm| !raised.contains(alarm)) {
+            let from = format!("{:x}", old.member_id);
+            tracing::warn!(alarm = old.alarm().as_str_name(), from, "alarm disarmed");
+        }
+        self.0 = raised;
     }
 }

@@ -10,7 +10,6 @@
 //!
 //! Each loop owns its part. It receives only the components that it uses.
 
-mod alarm_log;
 mod apply_loop;
 mod apply_meter;
 pub(crate) mod archiving;

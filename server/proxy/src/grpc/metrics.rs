@@ -1,8 +1,9 @@
 //! The proxy's metrics, under etcd's names.
 
-use super::Meter;
+use http::{Request, Response};
 use oxetcd_transport::server::refusal_counts;
 use prometheus::{IntCounter, IntCounterVec, IntGauge, Opts, Registry, TextEncoder, core::Collector};
+use tonic::body::Body;
 
 /// The registry and its metrics.
 pub(crate) struct Metrics {
@@ -72,4 +73,18 @@ fn refusals() -> IntCounterVec {
         counters.with_label_values(&[reason]).inc_by(total);
     }
     counters
+}
+
+// Metrics of calls and of the process, which the embedding program provides.
+
+/// Wraps the response to one call. It is dropped uncalled if the client cancels first.
+pub type OnAnswer = Box<dyn FnOnce(Response<Body>) -> Response<Body> + Send>;
+
+/// Counts the calls of a proxy: see [`Proxy::with_meter`](super::Proxy::with_meter).
+pub trait Meter: Send + Sync {
+    /// Called at the start of each gRPC call. Returns the request to serve.
+    fn begin(&self, request: Request<Body>) -> (Request<Body>, OnAnswer);
+
+    /// Series in Prometheus' text format, which `/proxy/metrics` appends to the proxy's own.
+    fn render(&self) -> String;
 }

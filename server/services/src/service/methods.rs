@@ -2,7 +2,8 @@
 //! result.
 
 use super::{
-    HealthService, LocalKv, cluster, election, lock,
+    HealthService, LocalKv, cluster, election,
+    local::failure,
     range::{encode_parts, encode_range},
 };
 use crate::{
@@ -11,7 +12,12 @@ use crate::{
 };
 use bytes::Bytes;
 use futures::{TryFutureExt, future::BoxFuture};
-use oxetcd_api::{etcdserverpb as pb, internal::decoded_size};
+use oxetcd_api::{
+    etcdserverpb as pb,
+    internal::decoded_size,
+    v3lockpb::{LockRequest, LockResponse, UnlockRequest, UnlockResponse},
+};
+use oxetcd_concurrency::Mutex;
 use oxetcd_mvcc::check::Invalid;
 use oxetcd_node::{Context, Node};
 use oxetcd_transport::server::unary::{self, Reply};
@@ -174,8 +180,8 @@ table! {
     "/etcdserverpb.Auth/RoleRevokePermission" =>
         write!(|call, request| call.node.users().role_revoke_permission(call.context, request));
 
-    "/v3lockpb.Lock/Lock" => blocking!(lock::lock);
-    "/v3lockpb.Lock/Unlock" => write!(|call, request| lock::unlock(call.local().await?, request));
+    "/v3lockpb.Lock/Lock" => blocking!(lock);
+    "/v3lockpb.Lock/Unlock" => write!(|call, request| unlock(call.local().await?, request));
 
     "/v3electionpb.Election/Campaign" => blocking!(election::campaign);
     "/v3electionpb.Election/Proclaim" => write!(|call, request| election::proclaim(call.local().await?, request));
@@ -270,4 +276,21 @@ async fn leases(call: Received<'_>, memory: &mut CallMemory) -> Result<Encoded, 
         encode_many(response, items).await
     };
     memory.read(read).await
+}
+
+// The lock service: [`oxetcd_concurrency::Mutex`] for plain gRPC clients.
+//
+// The lock is the key in the response, held for as long as its lease lives. Unlocking deletes that key,
+// which any client with permission to delete it may do.
+
+/// Waits for the lock. If the caller cancels, dropping the future deletes its key from the queue.
+pub(super) async fn lock(kv: LocalKv, request: LockRequest) -> Result<LockResponse, Status> {
+    let session = kv.session(request.lease).await?;
+    let mut mutex = Mutex::new(&session, &request.name);
+    mutex.lock().await.map_err(failure)?;
+    Ok(LockResponse { header: mutex.header().cloned(), key: mutex.key().cloned().unwrap_or_default() })
+}
+
+async fn unlock(kv: LocalKv, request: UnlockRequest) -> Result<UnlockResponse, Status> {
+    Ok(UnlockResponse { header: kv.delete(request.key).await?.header })
 }

@@ -5,7 +5,6 @@ pub(crate) mod election;
 mod health;
 pub(crate) mod lease;
 mod local;
-mod lock;
 pub(crate) mod methods;
 pub(crate) mod preconditions;
 mod range;

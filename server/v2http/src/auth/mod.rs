@@ -6,7 +6,6 @@
 
 mod access;
 mod model;
-mod path;
 mod store;
 
 use crate::{DENIED, JSON, body, reply::V2Response};

@@ -6,7 +6,6 @@
 
 mod batches;
 mod check;
-mod diff;
 mod error;
 mod input;
 mod plan;

@@ -4,7 +4,6 @@
 //! The totals are therefore exact, and cost the members one scan and one watcher. Only totals per prefix are
 //! kept, no keys.
 
-mod history;
 mod sums;
 mod view;
 
@@ -12,9 +11,10 @@ use super::{bad_args, failed, prefix_range};
 use crate::{
     args::{Command, Failure, Flag, Invocation, Kind},
     ctl::{Session, UTILITY},
+    go::size::human_bytes,
     interrupt::{exit_on_interrupt, fail_on_interrupt},
 };
-use oxetcd_api::etcdserverpb::{RangeRequest, WatchCreateRequest};
+use oxetcd_api::etcdserverpb::{RangeRequest, StatusRequest, WatchCreateRequest};
 use oxetcd_client::{Client, Error};
 use std::{io::IsTerminal as _, time::Duration};
 use sums::Sums;
@@ -68,7 +68,7 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     let mut top = Top { sums: Sums::new(&prefix, depth), revision: 0, client, prefix };
     top.read_all().await.map_err(failed)?;
     // The database's size cannot be compared with a part of the keys.
-    let note = if top.prefix.is_empty() { history::note(&top.client, &top.sums).await } else { None };
+    let note = if top.prefix.is_empty() { history_note(&top.client, &top.sums).await } else { None };
     let other_lines = view::OTHER_LINES + note.as_ref().map_or(0, |note| note.lines().count());
     top.follow(interval, |top, took| {
         if redraws {
@@ -167,4 +167,26 @@ impl Top {
             since = Instant::now();
         }
     }
+}
+
+/// A generous estimate of what a record takes beyond its key and value.
+const RECORD_OVERHEAD_BYTES: i64 = 200;
+/// A smaller excess may be the storage engine's own.
+const EXCESS_MIN_BYTES: i64 = 1 << 20;
+const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A note for the operator, if the database is far larger than all current keys, whose totals are `sums`.
+async fn history_note(client: &Client, sums: &Sums) -> Option<String> {
+    let status = tokio::time::timeout(STATUS_TIMEOUT, client.status(StatusRequest::default())).await;
+    let in_use_bytes = status.ok()?.ok()?.db_size_in_use;
+    let all = sums.iter().fold(sums.rest(), |all, (_, sum)| all.plus(sum));
+    // Pages may be only half full.
+    let explained_bytes = 2 * (all.bytes + all.keys * RECORD_OVERHEAD_BYTES) + EXCESS_MIN_BYTES;
+    (in_use_bytes > explained_bytes).then(|| {
+        format!(
+            "Note: BYTES counts only current values, but the database has {} in use.\n\
+             The rest is probably history: compact it, and find writers with --sort=writes.",
+            human_bytes(in_use_bytes.unsigned_abs())
+        )
+    })
 }

@@ -7,16 +7,13 @@ mod backlog;
 pub(crate) mod conf_change;
 #[cfg(feature = "failpoints")]
 mod failpoints;
-mod host;
 mod inbox;
 mod peer_gate;
 mod peer_host;
 mod pending_reads;
 mod purge_status;
 mod raft_loop;
-mod send_snapshot;
 mod snapshots;
-mod transfer_mark;
 mod wal_space;
 
 pub(crate) use backlog::BacklogLimit;

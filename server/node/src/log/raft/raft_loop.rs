@@ -5,21 +5,20 @@
 
 use super::{
     PeerGate, PurgeStatus, conf_change,
-    host::ReplicaHost,
     inbox::{Input, Mail, Rounds},
     pending_reads::ReadsUpTo,
-    transfer_mark,
     wal_space::WalSpace,
 };
 use crate::{
     DataLoss, Divergence, FatalError, MembershipError,
     log::{Committed, Entry, Event, Payload, Read, Sink, Snapshot},
 };
+use bytes::Bytes;
 use oxetcd_consensus::{
     Node, Replica, SnapStore, Transport, Wal,
     node::LostEntries,
-    raftpb,
-    replica::{self, Work},
+    raftpb::{self, Message, MessageType},
+    replica::{self, Host, Work},
 };
 use oxetcd_gate::Refusal;
 use oxetcd_metrics::Metrics;
@@ -118,7 +117,7 @@ impl RaftLoop {
             for mail in round.drain(..) {
                 // A leader with a slow disk transfers the leadership, which would undo an operator's
                 // `move-leader`. This report suspends that for a while. Automatic transfers carry a mark.
-                if matches!(&mail, Mail::Input(Input::Step(message)) if transfer_mark::is_manual(message)) {
+                if matches!(&mail, Mail::Input(Input::Step(message)) if is_manual_transfer(message)) {
                     sink.report(Event::LeaderMoved);
                 }
                 match mail {
@@ -155,7 +154,7 @@ impl RaftLoop {
             // A member that the integrity gate has refused must not vote or acknowledge entries.
             Work::Send(_) if self.gate.core.refusal().is_some() => {}
             Work::Send(mut messages) => {
-                transfer_mark::mark_automatic(&mut messages, sink);
+                mark_automatic_transfer(&mut messages, sink);
                 Transport::send(&mut self.peers, messages);
             }
             // `persist` has done all that these need.
@@ -258,4 +257,131 @@ fn explain(node: &Node, error: FatalError) -> FatalError {
     }
     let diverged = |index| MembershipError::Diverged { id, evidence: Divergence::Entry { index } }.into();
     node.diverged_at().map_or(error, diverged)
+}
+
+// Tells the successor of a leader whether an operator has chosen it, in which case it keeps the leadership
+// even if its disk is slow.
+//
+// The mark is in the context of `MsgTimeoutNow`, which raft does not use. etcd and earlier releases set no
+// mark. So the *automatic* transfers are the marked ones, and a `move-leader` that such a member has served
+// still counts as an operator's choice.
+
+const AUTOMATIC: &[u8] = b"automatic";
+
+/// Marks the transfers among outgoing messages, unless an operator has asked for one.
+fn mark_automatic_transfer(messages: &mut [Message], sink: &dyn Sink) {
+    for message in messages {
+        if message.r#type() == MessageType::MsgTimeoutNow && !sink.is_move_requested(message.term()) {
+            message.context = Some(Bytes::from_static(AUTOMATIC));
+        }
+    }
+}
+
+/// Whether an incoming message is a transfer that an operator may have asked for.
+fn is_manual_transfer(message: &Message) -> bool {
+    message.r#type() == MessageType::MsgTimeoutNow && message.context() != AUTOMATIC
+}
+
+// Answers the replica's questions from the sink and the transport.
+
+pub(super) struct ReplicaHost<'a> {
+    pub(super) sink: &'a dyn Sink,
+    pub(super) peers: &'a Peers,
+}
+
+impl Host<ReadsUpTo> for ReplicaHost<'_> {
+    fn applied(&self) -> u64 {
+        self.sink.applied()
+    }
+
+    fn is_awaited(&self, id: u64) -> bool {
+        self.sink.is_awaited(id)
+    }
+
+    fn is_client_waiting(&self, id: u64) -> bool {
+        self.sink.is_client_waiting(id)
+    }
+
+    fn mark_sent(&self, ids: &mut dyn Iterator<Item = u64>) -> Vec<u64> {
+        self.sink.mark_sent(ids)
+    }
+
+    fn mark_unsent(&self, id: u64) {
+        self.sink.mark_unsent(id);
+    }
+
+    /// Always true. The replica repeats only an entry that it has proved unable to commit, and never outside
+    /// the term to which a proposal is bound, so no request is applied twice.
+    fn repeats_appended(&self) -> bool {
+        true
+    }
+
+    /// The replica then recognizes forwarded proposals in the log by their payloads. Those are unique,
+    /// because each contains its request id.
+    fn declares_failover(&self, peer: u64) -> bool {
+        self.peers.declares_failover(peer)
+    }
+
+    /// Always false: the replica holds only a number for each batch of reads. The reads themselves wait in
+    /// `PendingReads`, where they time out.
+    fn is_abandoned(&self, _: &ReadsUpTo) -> bool {
+        false
+    }
+
+    fn is_connected(&self, id: u64) -> bool {
+        self.peers.active_since(id).is_some()
+    }
+
+    fn is_removed(&self) -> bool {
+        self.sink.is_removed()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::startup::tests::{Outcome, with_member};
+    use oxetcd_api::etcdserverpb::{InternalRaftRequest, Request};
+    use oxetcd_machine::MemberChange;
+    use std::sync::atomic::Ordering;
+
+    /// The replica repeats a lost proposal only for a waiting client. A later repeat could undo that client's
+    /// next request.
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn no_client_waits_for_an_abandoned_request_of_any_kind() -> Outcome {
+        let kinds: [fn(&mut InternalRaftRequest); 9] = [
+            |request| _ = request.put.get_or_insert_default(),
+            |request| _ = request.txn.get_or_insert_default(),
+            |request| _ = request.delete_range.get_or_insert_default(),
+            |request| _ = request.compaction.get_or_insert_default(),
+            |request| _ = request.lease_grant.get_or_insert_default(),
+            |request| _ = request.lease_revoke.get_or_insert_default(),
+            |request| _ = request.alarm.get_or_insert_default(),
+            |request| _ = request.auth_user_change_password.get_or_insert_default(),
+            |request| _ = request.auth_role_delete.get_or_insert_default(),
+        ];
+        with_member(async |node, log| {
+            let client = &node.0.log;
+            let host = ReplicaHost { sink: &*node.0.sink, peers: node.0.cluster.transport() };
+            log.drops_all.store(true, Ordering::Relaxed);
+            let mut proposals = vec![
+                client.submit_v2(Request::default(), None)?,
+                client.submit_change(MemberChange::Remove(1))?,
+            ];
+            for fill in kinds {
+                let mut request = InternalRaftRequest::default();
+                fill(&mut request);
+                proposals.push(client.submit(request)?);
+            }
+            log.drops_all.store(false, Ordering::Relaxed);
+            for (number, proposal) in proposals.into_iter().enumerate() {
+                let id = proposal.id;
+                assert!(host.is_client_waiting(id), "proposal {number}");
+                drop(proposal);
+                assert!(!host.is_client_waiting(id), "proposal {number}");
+            }
+            Ok(())
+        })
+        .await
+    }
 }
