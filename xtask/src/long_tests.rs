@@ -89,7 +89,7 @@ pub(crate) struct Life {
 }
 
 impl Life {
-    /// Runs `server/tests/cluster/life.rs` with our members alone, and beside official ones.
+    /// Runs `server/tests/failures/random_events.rs` with our members alone, and beside official ones.
     pub(crate) fn run(&self) -> Result<()> {
         let mut beside = vec![build::debug()?.join("etcd")];
         for release in &self.releases {
@@ -97,7 +97,7 @@ impl Life {
         }
         Tests::Regular.run(
             build::test("server")?
-                .args(["life::", "--nocapture"])
+                .args(["random_events::", "--nocapture"])
                 .env("OXETCD_BESIDE", env::join_paths(beside)?)
                 .env("OXETCD_MINUTES", self.minutes.to_string())
                 .env("OXETCD_SEED", self.seed.unwrap_or_else(rand::random).to_string()),
@@ -109,7 +109,7 @@ impl Life {
     pub(crate) fn run_briefly() -> Result<()> {
         let official = official::current()?;
         let mut test = build::test("server")?;
-        test.args(["life::", "mixed_auth::", "mixed_newer::"]);
+        test.args(["random_events::", "mixed_auth::", "mixed_newer::"]);
         Tests::All.run(test.env("OXETCD_BESIDE", official.join("etcd")).env("OXETCD_OFFICIAL", official))
     }
 }
@@ -131,7 +131,7 @@ pub(crate) struct Container {
 }
 
 impl Container {
-    /// Runs `server/tests/cluster/container`, which checks the manual's formula for memory.
+    /// Runs `server/tests/limits/container`, which checks the manual's formula for memory.
     pub(crate) fn run(&self) -> Result<()> {
         let data_mib = self.data_mib.unwrap_or(10 * self.container_mib);
         for backend in &self.backends {

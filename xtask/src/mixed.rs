@@ -1,6 +1,6 @@
 //! `cargo xtask mixed`: members of the official etcd and ours in one cluster.
 //!
-//! The tests are `server/tests/cluster/mixed.rs`, and `server/tests/data_dir/mixed.rs`, in which the two
+//! The tests are `server/tests/migration/mixed.rs`, and `server/tests/data_dir/mixed.rs`, in which the two
 //! alternate on one data directory. This task supplies the official program, which `cargo test --workspace`
 //! lacks. [`snapshots`] is a separate test that needs all three binaries of both; so is [`v2_keys`], which
 //! needs a server with the v2 API, and [`past`], which needs several releases.

@@ -6,17 +6,17 @@ use std::process::{Command, Stdio};
 
 /// The modules that wait longest for clusters and browsers. Only a release runs their part of the full tier.
 const SLOW_MODULES: [&str; 12] = [
-    "cluster::archive::",
-    "cluster::autopilot::",
-    "cluster::container::",
-    "cluster::corruption::",
-    "cluster::doctor::",
-    "cluster::failover::",
-    "cluster::leases::",
-    "cluster::life::",
-    "cluster::postgres::",
-    "cluster::postgres_failover::",
-    "cluster::supervised::",
+    "archive::",
+    "autopilot::",
+    "limits::container::",
+    "recovery::corruption::",
+    "doctor::",
+    "failures::failover::",
+    "leases::",
+    "failures::random_events::",
+    "postgres::members::",
+    "postgres::failover::",
+    "recovery::supervised::",
     "console::",
 ];
 

@@ -2,7 +2,7 @@
 //! apart.
 //!
 //! The subcommands check that the short waits are safe. They are the long forms of the tests in
-//! `server/tests/cluster/failover/repeated.rs`.
+//! `server/tests/failures/failover/repeated.rs`.
 
 mod measure;
 mod outage;

@@ -81,7 +81,7 @@ fn is_caught(broken: impl Fn() -> Simulation, by: &str) {
     cluster(None).0.steps(LONG).run(caught.seed).expect("the seed is at fault, not the flaw");
 }
 
-/// `server/tests/cluster/sabotage.rs` catches the same one with real processes.
+/// `server/tests/failures/sabotage.rs` catches the same one with real processes.
 #[test]
 fn a_replica_that_reads_without_its_leader_is_caught() {
     is_caught(

@@ -1,0 +1,12 @@
+//! Backups, restores, and members with lost or damaged data.
+
+mod backups;
+pub(crate) mod bumped;
+mod checksum;
+pub(crate) mod corruption;
+pub(crate) mod damage;
+pub(crate) mod lost_entries;
+pub(crate) mod old_disks;
+mod replaced_dir;
+mod revisions;
+mod supervised;
