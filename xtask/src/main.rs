@@ -104,13 +104,6 @@ enum Task {
 
     /// Benchmark servers with the same load, and print the results side by side.
     Bench(bench::Options),
-    /// Compare the storage engines and etcd on Kubernetes objects, and write the figures into
-    /// docs/engines.md.
-    BenchEngines(bench::engines::Options),
-    /// Time restarts, a compaction and a new member on a large store, beside the official etcd.
-    BenchLarge(bench::large::Options),
-    /// Draw the charts of docs/performance.md and docs/engines.md from their tables.
-    BenchChart,
     /// Measure the waits after a leader's failure, on a slow disk and between distant members, beside etcd.
     Failover(failover::Options),
 
@@ -137,9 +130,6 @@ fn main() -> ExitCode {
         Task::Kube { write } => long_tests::kube(write),
         Task::Contend { postgres, seconds } => checks::contend(postgres, seconds),
         Task::Bench(options) => bench::run(&options),
-        Task::BenchEngines(options) => bench::engines::run(&options),
-        Task::BenchLarge(options) => bench::large::run(&options),
-        Task::BenchChart => bench::chart::run(),
         Task::Mixed(options) => mixed::run(&options),
         Task::Dist(options) => dist::run(&options),
         Task::Release(options) => release::run(&options),

@@ -1,4 +1,4 @@
-//! `cargo xtask bench-large`: times restarts, a compaction and a new member on a large store. The servers
+//! `cargo xtask bench large`: times restarts, a compaction and a new member on a large store. The servers
 //! take turns on one data directory, and each start finds it out of the page cache.
 
 use super::{Figure, Table, data};

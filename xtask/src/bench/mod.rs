@@ -4,11 +4,11 @@
 //! [`drive`], and load at a fixed rate from [`crate::paced`]. CPU time and memory come from `/proc`, and
 //! exclude the preparation.
 
-pub(crate) mod chart;
+mod chart;
 mod data;
 mod drive;
-pub(crate) mod engines;
-pub(crate) mod large;
+mod engines;
+mod large;
 mod load_tool;
 mod page;
 mod pods;
@@ -21,12 +21,26 @@ use crate::{
     target::{Source, Target},
 };
 use anyhow::{Context, Result, ensure};
-use clap::Args;
+use clap::{Args, Subcommand};
 use scenario::Scenario;
 use std::{num::NonZeroUsize, path::PathBuf};
 
+#[derive(Subcommand)]
+enum Kind {
+    /// Compare the storage engines and etcd on Kubernetes objects, and write the figures into
+    /// docs/engines.md.
+    Engines(engines::Options),
+    /// Time restarts, a compaction and a new member on a large store, beside the official etcd.
+    Large(large::Options),
+    /// Draw the charts of docs/performance.md and docs/engines.md from their tables.
+    Chart,
+}
+
 #[derive(Args)]
+#[command(args_conflicts_with_subcommands = true)]
 pub(crate) struct Options {
+    #[command(subcommand)]
+    kind: Option<Kind>,
     /// A server to measure; may be given several times. By default, the current official release and ours.
     #[arg(long, value_name = "NAME=PROGRAM")]
     server: Vec<String>,
@@ -70,6 +84,15 @@ pub(crate) struct Options {
 }
 
 pub(crate) fn run(options: &Options) -> Result<()> {
+    match &options.kind {
+        Some(Kind::Engines(options)) => engines::run(options),
+        Some(Kind::Large(options)) => large::run(options),
+        Some(Kind::Chart) => chart::run(),
+        None => run_load(options),
+    }
+}
+
+fn run_load(options: &Options) -> Result<()> {
     ensure!(options.scale > 0.0 && options.scale.is_finite(), "--scale must be a positive number");
     if cfg!(debug_assertions) && !options.unoptimised {
         return build::run_optimised();

@@ -1,4 +1,4 @@
-//! `cargo xtask bench-chart`: draws the charts of the manual from their pages' tables.
+//! `cargo xtask bench chart`: draws the charts of the manual from their pages' tables.
 
 mod svg;
 
@@ -70,7 +70,7 @@ mod tests {
             let committed = fs::read_to_string(page.with_extension("svg")).unwrap();
             assert!(
                 committed == charted.draw(&page).unwrap(),
-                "a chart is stale: run `cargo xtask bench-chart`"
+                "a chart is stale: run `cargo xtask bench chart`"
             );
         }
     }

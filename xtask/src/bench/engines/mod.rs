@@ -1,4 +1,4 @@
-//! `cargo xtask bench-engines`: the tables and the chart of docs/engines.md. etcd, and one member per engine,
+//! `cargo xtask bench engines`: the tables and the chart of docs/engines.md. etcd, and one member per engine,
 //! store pods.
 
 mod cgroup;
