@@ -6,15 +6,11 @@
 
 mod access;
 mod api;
-mod archive;
-mod autopilot;
 mod configuration;
 mod console;
-mod doctor;
 mod failures;
 mod harness;
 mod history;
-mod leases;
 mod limits;
 mod maintenance;
 mod membership;
@@ -23,7 +19,6 @@ mod monitoring;
 #[cfg(feature = "postgres")]
 mod postgres;
 mod power;
-mod proxies;
 mod recovery;
 mod support;
 mod v2;

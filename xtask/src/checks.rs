@@ -136,8 +136,16 @@ pub(crate) fn rocksdb_server() -> Result<()> {
     build::debug()?;
     command::run(&mut test(&["--bench", "rocksdb"]))?;
     Tests::Regular.run(test(&["--test", "server", "--", "container::"]).env("OXETCD_ENGINE", "rocksdb"))?;
-    Tests::Regular
-        .run(&mut test(&["--test", "data_dir", "--test", "server", "--", "engine", "--skip", "limits::"]))
+    Tests::Regular.run(&mut test(&[
+        "--test",
+        "data_dir",
+        "--test",
+        "server",
+        "--",
+        "engine",
+        "--skip",
+        "maintenance::",
+    ]))
 }
 
 /// The programs with each engine's feature alone, and with none; RocksDB if it needs no compiling.

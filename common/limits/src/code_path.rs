@@ -9,7 +9,7 @@ use std::{
 
 macro_rules! code_paths {
     ($($(#[$doc:meta])* $name:ident,)*) => {
-        /// Code that runs only beyond a [`Limit`](crate::Limit). `server/tests/cluster/code_paths.rs` fails
+        /// Code that runs only beyond a [`Limit`](crate::Limit). `server/tests/failures/code_paths.rs` fails
         /// unless it reaches each.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         #[non_exhaustive]

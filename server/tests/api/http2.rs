@@ -1,7 +1,7 @@
 //! HTTP/2 as gRPC clients speak it, on a member and through the gRPC proxy.
 
 use crate::{
-    proxies::proxy,
+    api::proxies::proxy,
     support::{Server, http_get},
 };
 use bytes::Bytes;

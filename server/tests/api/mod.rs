@@ -1,4 +1,4 @@
-//! The client protocols of one member: gRPC, HTTP/2, the JSON gateway, WebSockets, and malformed input.
+//! What clients call: gRPC, the JSON gateway, WebSockets, leases, locks and the proxies, also with bad input.
 
 mod bad_input;
 mod coordination;
@@ -7,7 +7,9 @@ mod gateway;
 mod gateway_cleanup;
 mod grpc_health;
 mod http2;
+mod leases;
 mod mutations;
+pub(crate) mod proxies;
 mod sockets;
 mod third_party_client;
 mod websocket;

@@ -175,7 +175,7 @@ async fn compressed_requests_are_read() -> Outcome {
     let mut client = Client::connect([server.url()], None).await?;
     client.put("a", "found-it", None).await?;
     let gzip = [("grpc-encoding", "gzip")];
-    let proxy = crate::proxies::proxy(&server, &[]);
+    let proxy = crate::api::proxies::proxy(&server, &[]);
     for to in [server.endpoint(), &proxy.address] {
         for is_compressed in [true, false] {
             let (headers, body) = call(to, "/etcdserverpb.KV/Range", &gzip, range(is_compressed)).await;

@@ -1,6 +1,6 @@
 //! The third-party crate `etcd-client` against our server.
 
-use crate::{proxies::proxy, support::Server};
+use crate::{api::proxies::proxy, support::Server};
 use etcd_client::{
     Client, Compare, CompareOp, DeleteOptions, EventType, GetOptions, PutOptions, Txn, TxnOp, TxnOpResponse,
     WatchOptions,

@@ -9,7 +9,6 @@
 //! * `OXETCD_BESIDE`: servers that share the cluster with ours, one per life, separated as in `PATH`.
 
 use crate::{
-    doctor::lookout::Lookout,
     harness::{
         ask,
         cluster::{Cluster, copy_dir, program, require_ours},
@@ -17,6 +16,7 @@ use crate::{
         network::{Fault, Index},
         verdict::ask_until,
     },
+    monitoring::doctor::lookout::Lookout,
     recovery::lost_entries::WAY_OUT,
 };
 use fastrand::Rng;

@@ -1,6 +1,6 @@
 //! A request costs what it asks for, whatever else the member or the proxy holds.
 
-use crate::proxies::proxy;
+use crate::api::proxies::proxy;
 use crate::support::{Server, http};
 use etcd_client::{Client, ConnectOptions, WatchStream};
 use futures::future::try_join_all;

@@ -1,6 +1,6 @@
 //! Leases with so many keys, and so many leases, that they are read in the background.
 
-use crate::{proxies::proxy, support::Server};
+use crate::{api::proxies::proxy, support::Server};
 use etcd_client::{Client, LeaseGrantOptions, LeaseTimeToLiveOptions, PutOptions, Txn, TxnOp, WatchOptions};
 use futures::{StreamExt, TryStreamExt, stream};
 

@@ -37,24 +37,24 @@ const LARGE_BYTES: usize = 200_000;
 /// No record is in the page cache. Until the disk is resumed, reading a record with the value `hangs` blocks,
 /// and a lookup takes two ticks of `clock` for each record with the value `slow`.
 #[derive(Default)]
-pub(super) struct Disk {
+pub(crate) struct Disk {
     tables: Memory,
-    pub(super) hanging: AtomicUsize,
+    pub(crate) hanging: AtomicUsize,
     resumed: OnceLock<()>,
     clock: Mutex<usize>,
     ticked: Condvar,
     /// The number of keys of each lookup that has succeeded.
-    pub(super) lookups: Mutex<Vec<usize>>,
+    pub(crate) lookups: Mutex<Vec<usize>>,
 }
 
 impl Disk {
-    pub(super) fn advance_clock(&self, ticks: usize) {
+    pub(crate) fn advance_clock(&self, ticks: usize) {
         *self.clock.lock().unwrap() += ticks;
         self.ticked.notify_all();
     }
 
     /// Ends all waits, for good.
-    pub(super) fn resume(&self) {
+    pub(crate) fn resume(&self) {
         self.resumed.get_or_init(|| ());
         self.advance_clock(0);
     }
@@ -67,7 +67,7 @@ impl Disk {
 }
 
 #[derive(Clone, Default)]
-pub(super) struct Cold(pub(super) Arc<Disk>);
+pub(crate) struct Cold(pub(crate) Arc<Disk>);
 
 impl Engine for Cold {
     fn name(&self) -> &'static str {
@@ -124,12 +124,12 @@ impl EngineFactory for Cold {
     }
 }
 
-pub(super) async fn launch(dir: &Path, engine: &Cold, budget_mib: usize) -> (Member, Channel) {
+pub(crate) async fn launch(dir: &Path, engine: &Cold, budget_mib: usize) -> (Member, Channel) {
     let budget = format!("--memory-budget-bytes={}", budget_mib << 20);
     launch_with(dir, engine, &[budget, "--listen-peer-urls=http://127.0.0.1:0".to_owned()]).await
 }
 
-pub(super) async fn launch_with(dir: &Path, engine: &Cold, flags: &[String]) -> (Member, Channel) {
+pub(crate) async fn launch_with(dir: &Path, engine: &Cold, flags: &[String]) -> (Member, Channel) {
     let data_dir = format!("--data-dir={}", dir.display());
     let common = [
         data_dir.as_str(),

@@ -1,5 +1,6 @@
-//! Members that join, leave, stop, and pass on the leadership.
+//! Members that join, leave, stop, and pass on the leadership, by hand or by autopilot.
 
+mod autopilot;
 mod discovery;
 mod growth;
 mod interrupted_changes;

@@ -1,8 +1,9 @@
-//! Probes, metrics, logs and traces.
+//! Probes, metrics, logs, traces and doctor.
 
 mod audit;
 mod awaited_lines;
 mod dashboards;
+pub(crate) mod doctor;
 mod health;
 mod log;
 mod metrics;

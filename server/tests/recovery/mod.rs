@@ -1,5 +1,6 @@
-//! Backups, restores, and members with lost or damaged data.
+//! Backups, the archive, restores, and members with lost or damaged data.
 
+mod archive;
 mod backups;
 pub(crate) mod bumped;
 mod checksum;

@@ -1,7 +1,7 @@
 //! The memory that idle and slow watchers hold, on a member and on the gRPC proxy.
 
 use crate::{
-    proxies::proxy,
+    api::proxies::proxy,
     support::{Server, http_get},
 };
 use etcd_client::{Client, WatchOptions, WatchStream};

@@ -2,7 +2,7 @@
 
 mod early_progress;
 
-use crate::proxies::{proxy, proxy_at};
+use crate::api::proxies::{proxy, proxy_at};
 use crate::support::Server;
 use etcd_client::{Client, ConnectOptions, Permission, WatchStream};
 use oxetcd_testkit::{Member, server_program};

@@ -1,7 +1,7 @@
 //! How etcd's Go client learns that a watch has lost its permission: by a stream that ends, and a refusal on
 //! the next.
 
-use crate::{proxies::proxy, support::Server};
+use crate::{api::proxies::proxy, support::Server};
 use etcd_client::{Client, ConnectOptions, Permission};
 use futures::{StreamExt, stream};
 use oxetcd_api::etcdserverpb::{

@@ -6,13 +6,13 @@ use std::process::{Command, Stdio};
 
 /// The modules that wait longest for clusters and browsers. Only a release runs their part of the full tier.
 const SLOW_MODULES: [&str; 12] = [
-    "archive::",
-    "autopilot::",
+    "recovery::archive::",
+    "membership::autopilot::",
     "limits::container::",
     "recovery::corruption::",
-    "doctor::",
+    "monitoring::doctor::",
     "failures::failover::",
-    "leases::",
+    "api::leases::",
     "failures::random_events::",
     "postgres::members::",
     "postgres::failover::",

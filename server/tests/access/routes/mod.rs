@@ -11,7 +11,7 @@ mod wire;
 
 use crate::{
     access::pki::{Pki, data_dir, subject},
-    proxies::{Between, proxy_at},
+    api::proxies::{Between, proxy_at},
     support::Server,
 };
 use oxetcd_testkit::{is_ours, server_program};

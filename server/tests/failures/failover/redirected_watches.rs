@@ -5,6 +5,7 @@ use super::{
     redirected::{Caller, assert_redirected, until_redirecting},
     roles, start_controlled, until,
 };
+use crate::api::proxies::proxy_at;
 use crate::harness::{
     ask,
     cluster::{Cluster, program},
@@ -13,7 +14,6 @@ use crate::harness::{
     network::Fault,
     verdict::ask_until,
 };
-use crate::proxies::proxy_at;
 use futures::FutureExt;
 use oxetcd_api::etcdserverpb::{
     AuthEnableRequest, AuthRoleAddRequest, WatchCreateRequest, WatchRequest, WatchResponse,

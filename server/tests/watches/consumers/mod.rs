@@ -7,7 +7,7 @@ mod commands;
 mod sockets;
 mod writes;
 
-use crate::proxies::proxy_at;
+use crate::api::proxies::proxy_at;
 use futures::{
     FutureExt, StreamExt,
     future::{BoxFuture, join_all, ready},

@@ -1,7 +1,7 @@
 //! The proxy before a server that answers a progress request ahead of its events, as etcd 3.5.1 does.
 
 use super::PATIENCE;
-use crate::proxies::proxy_at;
+use crate::api::proxies::proxy_at;
 use futures::{StreamExt, stream::BoxStream};
 use oxetcd_api::{
     etcdserverpb::{
