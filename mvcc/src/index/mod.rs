@@ -216,16 +216,19 @@ impl Index {
     }
 
     /// Passes the keys from `from` to the end of its leaf to `visit`, deleted ones too. Returns the key to
-    /// continue from.
+    /// continue from. Visits nothing if the leaf has not changed since revision `changed_after`.
     pub(crate) fn histories(
         &self,
         from: &[u8],
+        changed_after: i64,
         mut visit: impl FnMut(KeyRef<'_>, &History),
     ) -> Option<Vec<u8>> {
         let tree = self.tree.read();
         let leaf = tree.leaf(from);
-        for at in leaf.count_below(from)..leaf.len() {
-            visit(leaf.key(at), leaf.history(at));
+        if leaf.newest() > changed_after {
+            for at in leaf.count_below(from)..leaf.len() {
+                visit(leaf.key(at), leaf.history(at));
+            }
         }
         tree.leaves_after(from).next().map(|(bound, _)| bound.as_slice().to_vec())
     }
@@ -264,7 +267,7 @@ impl Index {
     pub(crate) fn all_histories(&self, mut visit: impl FnMut(KeyRef<'_>, &History)) {
         let mut next = Some(Vec::new());
         while let Some(from) = next {
-            next = self.histories(&from, &mut visit);
+            next = self.histories(&from, i64::MIN, &mut visit);
         }
     }
 

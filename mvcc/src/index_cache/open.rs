@@ -62,7 +62,7 @@ fn prune(index: &Index, revision: i64) {
     let mut next = Some(Vec::new());
     while let Some(from) = next {
         let mut keys = Vec::new();
-        next = index.histories(&from, |key, history| {
+        next = index.histories(&from, i64::MIN, |key, history| {
             keys.extend(history.superseded(revision).next().map(|_| key.to_vec()))
         });
         index.compact(keys.iter().map(Vec::as_slice), revision);

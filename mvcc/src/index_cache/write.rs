@@ -69,7 +69,7 @@ impl Store {
             // Copies the versions out, because `lease_of` and `emit` must not be called under the index's
             // lock.
             let mut changed = Vec::new();
-            next = self.shared.index.histories(&from, |key, history| {
+            next = self.shared.index.histories(&from, previous.revision, |key, history| {
                 let versions: Vec<_> = history
                     .after(previous.revision)
                     .take_while(|(_, entry)| entry.main <= coverage.revision)

@@ -39,7 +39,7 @@ fn settings(path: &Path, options: &Options) -> Result<(rocksdb::Options, [Column
     // open.
     let config = rocksdb::Options::default()
         .get_options_from_string("track_and_verify_wals=true;allow_fallocate=false")
-        .and_then(|config| with_short_compactions(config, options));
+        .and_then(|config| with_few_rewrites(config, options));
     let mut config = config.map_err(|error| from_rocksdb(&error, path))?;
     config.set_block_based_table_factory(&table);
     config.set_compression_type(DBCompressionType::Lz4);
@@ -61,18 +61,23 @@ fn settings(path: &Path, options: &Options) -> Result<(rocksdb::Options, [Column
     Ok((config, [family]))
 }
 
-/// Keeps the compactions of level 0 short, because RocksDB stalls writes when 20 files wait for one.
+/// Makes RocksDB rewrite a new record about once, into a large file.
 ///
-/// Each commit changes the first table and the last, so each flushed file overlaps all others, and its
-/// compaction rewrites the whole base level. That level must therefore be nearly empty: RocksDB leaves as much in it as its limit allows. Level sizes remain
-/// dynamic: with fixed ones, deletions would not reach the last level of an existing database.
-fn with_short_compactions(
+/// Each commit changes the first table and the last, so each flushed file overlaps all others, and a compaction
+/// of level 0 rewrites the whole base level. RocksDB starts that compaction when level 0 is as large as the base
+/// level may be. Its output therefore exceeds the base level's limit, and moves down at once. That limit is thus
+/// also the size of most files. If it were much smaller, a large store would have more files than can stay open.
+///
+/// Level sizes remain dynamic: with fixed ones, deletions would not reach the last level of an existing database.
+fn with_few_rewrites(
     mut config: rocksdb::Options,
     options: &Options,
 ) -> std::result::Result<rocksdb::Options, rocksdb::Error> {
-    config.set_max_bytes_for_level_base(options.write_buffer_bytes as u64 / 4);
-    // The further level 0 is above this number, the longer it takes precedence over emptying the base level.
-    config.set_level_zero_file_num_compaction_trigger(8);
+    config.set_max_bytes_for_level_base(3 * options.write_buffer_bytes as u64);
+    // The size must start the compaction before the number of files does, even if they compress to a fifth.
+    config.set_level_zero_file_num_compaction_trigger(16);
+    config.set_level_zero_slowdown_writes_trigger(32);
+    config.set_level_zero_stop_writes_trigger(48);
     // Each output file holds one table. A file of new revisions then overlaps none below it, and moves down
     // without a copy.
     config.get_options_from_string("sst_partitioner_factory={id=SstPartitionerFixedPrefixFactory;length=1}")
