@@ -256,7 +256,7 @@ fn files_stay_open_up_to_the_limit() {
 /// Like a member, each commit appends records and updates the applied index. If compactions rewrite the older
 /// records each time, they fall behind, and RocksDB stalls the writes.
 #[test]
-fn appended_records_are_rewritten_only_a_few_times() -> Result<()> {
+fn appended_records_are_rewritten_a_few_times_into_large_files() -> Result<()> {
     const RECORDS: u64 = 2000;
     const VALUE_BYTES: u64 = 20_000;
     let dir = tempfile::tempdir()?;
@@ -276,6 +276,9 @@ fn appended_records_are_rewritten_only_a_few_times() -> Result<()> {
     let amplification = file_sizes.values().sum::<u64>() as f64 / (RECORDS * VALUE_BYTES) as f64;
     println!("each record was written to {amplification:.1} files");
     assert!((1.0..6.0).contains(&amplification));
+    // Files of a single memtable would be too many to stay open in a large store.
+    let files = file_sizes.keys().filter(|path| path.exists()).count() as u64;
+    assert!(files < RECORDS * VALUE_BYTES / (128 << 10), "{files} files");
     Ok(())
 }
 
