@@ -5,6 +5,7 @@ mod call;
 mod client;
 mod cluster;
 mod config;
+mod connect;
 mod coordination;
 mod encoded;
 mod error;

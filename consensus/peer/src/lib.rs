@@ -40,6 +40,7 @@ mod peers;
 mod pipeline;
 mod probe;
 mod redial;
+mod route;
 mod snapshot;
 mod status;
 mod stream;

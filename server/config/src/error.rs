@@ -1,6 +1,6 @@
 //! Errors of loading a configuration.
 
-use crate::{cluster::ClusterError, file_error::FileError, flag::Flag, table, value::ValueError};
+use crate::{cluster_error::ClusterError, file_error::FileError, flag::Flag, table, value::ValueError};
 use oxetcd_gotext::{duration::DurationError, hint::DURATION, os::error_text};
 use std::{io, path::PathBuf};
 

@@ -19,6 +19,7 @@ mod arguments;
 mod cert_auth;
 mod checks;
 mod cluster;
+mod cluster_error;
 mod datastore;
 mod defaults;
 mod environment;
@@ -58,7 +59,7 @@ mod value;
 mod yaml;
 
 pub use cluster::{ClusterConfig, ClusterState, Discovery, bootstrap_members};
-pub use cluster::{ClusterError, UrlMismatch};
+pub use cluster_error::{ClusterError, UrlMismatch};
 pub use datastore::{DatastoreConfig, DatastoreEndpoint};
 pub use error::ConfigError;
 pub use exit::Exit;

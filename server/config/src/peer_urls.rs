@@ -4,7 +4,7 @@
 //! some seconds after its process has started, so all three repeat the comparison for a while, as etcd does.
 
 use crate::{
-    cluster::{ClusterError, UrlMismatch},
+    cluster_error::{ClusterError, UrlMismatch},
     url::Url,
 };
 use std::{

@@ -1,13 +1,13 @@
 //! Registers a member and waits for the others.
 
-use crate::Service;
+use crate::{DiscoveryError, Service};
 use bytes::Bytes;
 use oxetcd_api::{
     KeyRange,
     etcdserverpb::{PutRequest, RangeRequest, WatchCreateRequest},
     mvccpb::KeyValue,
 };
-use oxetcd_client::{Client, Error, TlsError};
+use oxetcd_client::{Client, Error};
 use std::time::Duration;
 
 /// Maximum exponent of the retry backoff.
@@ -199,26 +199,6 @@ impl Registered {
         let first: Vec<&str> = self.0.iter().take(size).map(|(_, _, member)| member.as_str()).collect();
         first.join(",")
     }
-}
-
-/// A permanent discovery failure. Transient ones, such as an unreachable service, are retried.
-#[derive(Debug, thiserror::Error)]
-pub enum DiscoveryError {
-    /// The TLS settings are invalid.
-    #[error("discovery: {0}")]
-    Tls(#[from] TlsError),
-    /// The client cannot be set up, or the service rejects its credentials.
-    #[error("discovery: {0}")]
-    Client(#[from] Error),
-    /// The cluster size has not been registered.
-    #[error("discovery: size key not found")]
-    SizeNotFound,
-    /// The size is not a positive integer.
-    #[error("discovery: size key is bad")]
-    BadSize,
-    /// The cluster already has all its members.
-    #[error("discovery: cluster is full")]
-    Full,
 }
 
 #[cfg(test)]

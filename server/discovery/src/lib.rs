@@ -17,9 +17,10 @@
 //! }
 //! ```
 
+mod error;
 mod join;
 mod service;
 
-pub use join::DiscoveryError;
+pub use error::DiscoveryError;
 pub use join::join;
 pub use service::{Security, Service};
