@@ -283,6 +283,8 @@ async fn go_agrees_on_the_hybrid_key_exchange_in_both_roles() {
     let client = ClientTls::new(options.clone(), Protocol::Http1).expect("valid");
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let mut go = Command::new("go");
+    // The release that etcd is built with. Go 1.27 prefers other groups.
+    go.env("GOTOOLCHAIN", "go1.26.5");
     go.current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("judge")).args(["run", "./handshake"]);
     go.arg(listener.local_addr().expect("bound").to_string()).args(options.cert_file).args(options.key_file);
     let ours = tokio::spawn(async move {
