@@ -80,7 +80,8 @@ mod tests {
         let mut received = Vec::new();
         assert!(far.read_to_end(&mut received).is_err(), "the socket is drained, and open");
         writer.write(&mut &b"next\n"[..])?;
-        drop(writer);
+        // A drop would not close the socket while the child of another test has its descriptor.
+        writer.file.shutdown(std::net::Shutdown::Write)?;
         far.read_to_end(&mut received)?;
         let expected = line.repeat(8000 - lost.len() / line.len()) + "next\n";
         assert!(received == expected.as_bytes());
