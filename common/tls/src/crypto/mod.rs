@@ -44,6 +44,7 @@ static MAPPING: LazyLock<Vec<(SignatureScheme, &[Algorithm])>> =
 static ALL: LazyLock<Vec<Algorithm>> =
     LazyLock::new(|| SCHEMES.iter().flat_map(|(_, algorithms)| algorithms).copied().collect());
 
+#[expect(deprecated, reason = "it lacks a post-quantum key exchange, which `provider` adds")]
 fn ring_provider() -> CryptoProvider {
     ring::default_provider()
 }
@@ -52,7 +53,7 @@ pub(crate) fn provider() -> CryptoProvider {
     let mut provider = ring_provider();
     provider.signature_verification_algorithms = WebPkiSupportedAlgorithms { all: &ALL, mapping: &MAPPING };
     provider.key_provider = &Keys;
-    // Go's order.
+    // The order in which etcd offers them. As a server, rustls ranks them itself.
     use ring::kx_group::{SECP256R1, SECP384R1, X25519};
     provider.kx_groups = vec![&X25519MlKem768, X25519, SECP256R1, SECP384R1, &p521::KeyExchange];
     provider

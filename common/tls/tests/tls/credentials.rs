@@ -1,4 +1,5 @@
 //! Each check of the other side's certificate and key, in both directions and both versions of TLS.
+#![expect(deprecated, reason = "the other side is plain rustls, without our key exchange")]
 
 use oxetcd_tls::{ClientTls, Identity, Protocol, ServerTls, TlsOptions, TlsVersion};
 use rcgen::{

@@ -300,7 +300,10 @@ async fn go_agrees_on_the_hybrid_key_exchange_in_both_roles() {
         (accepted, connected)
     });
     let output = tokio::task::spawn_blocking(move || go.output()).await.expect("no panic").expect("Go runs");
-    let expected = "X25519MLKEM768 retry=false\nX25519 retry=false\nX25519 retry=false\n".repeat(2);
+    // Without the hybrid exchange, which TLS 1.2 lacks, each server chooses by its own ranking.
+    let expected = ["CurveP384", "X25519"]
+        .map(|in_1_2| format!("X25519MLKEM768 retry=false\nX25519 retry=false\n{in_1_2} retry=false\n"))
+        .concat();
     assert_eq!(String::from_utf8_lossy(&output.stdout), expected, "{output:?}");
     ours.await.expect("all handshakes succeed");
 }
