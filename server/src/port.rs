@@ -1,7 +1,10 @@
 //! The protocols of a client port: gRPC and HTTP together, or on separate ports with
 //! `--listen-client-http-urls`.
 
-use crate::{apis::Apis, http::Text};
+use crate::{
+    apis::Apis,
+    http::{Text, timeline},
+};
 use http::StatusCode;
 use hyper::{Request, body::Incoming};
 use oxetcd_admission::Memory;
@@ -58,15 +61,20 @@ impl Handler for Port {
                 })
             }
             (Speaks::Everything | Speaks::Grpc, true) => self.apis.rpc(request, remote, account),
-            (Speaks::Everything | Speaks::Http, _) => {
+            // etcdctl knows only the gRPC addresses, and asks for times there.
+            (Speaks::Grpc, false) if request.uri().path() != timeline::PATH => {
+                Drained::serve(request, |_| {
+                    let text =
+                        "only gRPC is spoken here: HTTP has addresses of its own (--listen-client-http-urls)";
+                    boxed(
+                        async move { Text::error(StatusCode::UNSUPPORTED_MEDIA_TYPE, text).into_response() },
+                    )
+                })
+            }
+            _ => {
                 let request = Account::attach(account, request);
                 Drained::serve(request, |request| boxed(self.apis.clone().plain(request, remote)))
             }
-            (Speaks::Grpc, false) => Drained::serve(request, |_| {
-                let text =
-                    "only gRPC is spoken here: HTTP has addresses of its own (--listen-client-http-urls)";
-                boxed(async move { Text::error(StatusCode::UNSUPPORTED_MEDIA_TYPE, text).into_response() })
-            }),
         }
     }
 

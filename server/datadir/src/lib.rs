@@ -4,6 +4,7 @@
 //! ```text
 //!   member/wal/                     the write-ahead log
 //!   member/index-cache              the key index of a large store; safe to delete
+//!   member/timeline                 the times of revisions; safe to delete
 //!   member/snap/db                  the data in etcd's own file, on which the bolt engine works in place
 //!   member/snap/<engine>[.<index>]  the data in another engine's files: see EngineDir
 //!   member/snap/<term>-<index>.snap the membership, as etcd 3.6 and older read it

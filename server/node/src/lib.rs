@@ -35,6 +35,7 @@ pub mod protocol;
 mod space;
 mod startup;
 mod tasks;
+mod timeline;
 mod tls;
 mod workers;
 
@@ -66,4 +67,5 @@ pub use overload::background::failpoint;
 pub use overload::background::{offload, offload_unless_small};
 pub use overload::{async_workers, datastore_cache_bytes, free_memory_bytes};
 pub use peer::routes as peer_routes;
+pub use timeline::{RevisionAt, Times};
 pub use workers::StoreHistory;

@@ -6,6 +6,7 @@ use crate::{
     handles::{Cluster, Keys, Leases, Maintenance, Users, V2, Watches},
     log_client::{Progress, RequestLimits},
     startup::Components,
+    timeline::Times,
 };
 use oxetcd_admission::Memory;
 use oxetcd_metrics::Metrics;
@@ -64,6 +65,17 @@ impl Node {
             first_write: self.0.first_v2_write,
             logins: self.0.authorizer.logins(),
         }
+    }
+
+    /// The revision at the Unix time `at_ms`, and the times of `revisions`, for any authenticated caller.
+    pub async fn times(
+        &self,
+        context: &Context,
+        at_ms: Option<i64>,
+        revisions: &[i64],
+    ) -> Result<Times, Error> {
+        context.require_user(&self.0.authorizer).await?;
+        Ok(self.0.timeline.times(at_ms, revisions).await)
     }
 
     /// This member's id.

@@ -22,7 +22,7 @@ const REACHED: &str = "reached_by_peers";
 
 /// The decoded values of the query parameter `name`. As in Go, pairs with a `;` or an invalid escape are
 /// skipped.
-fn parameters<'a>(query: &'a str, name: &'a str) -> impl Iterator<Item = String> {
+pub(super) fn parameters<'a>(query: &'a str, name: &'a str) -> impl Iterator<Item = String> {
     query.split('&').filter(|pair| !pair.contains(';')).filter_map(move |pair| {
         let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
         unescape_query(value).ok().filter(|_| unescape_query(key).is_ok_and(|key| key == name))

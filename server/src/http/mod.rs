@@ -14,6 +14,7 @@ mod peer_certificate;
 mod promote;
 mod raft;
 mod text;
+pub(crate) mod timeline;
 
 use crate::audit::audited;
 use http::{Method, StatusCode};
@@ -143,6 +144,7 @@ impl Http {
             "/version" | "/debug/vars" if !get => Text::method_not_allowed("GET"),
             "/version" => version(&self.member),
             "/debug/vars" => debug::vars(&self.member).await,
+            timeline::PATH => timeline::answer(&self.member, request).await,
             _ => Text::not_found(),
         }
     }

@@ -12,4 +12,5 @@ mod mutations;
 pub(crate) mod proxies;
 mod sockets;
 mod third_party_client;
+mod timeline;
 mod websocket;

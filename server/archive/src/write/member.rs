@@ -2,7 +2,7 @@
 
 use super::{Context, Source, View, base};
 use crate::{
-    error::{Error, catch_panic},
+    error::Error,
     format::{self, Mark, Record, Segment},
     protocol::{Directory, Done, Flow, Host, Job, Now, Object, Objects, Stored, Tail, complete},
     store::Store,
@@ -24,9 +24,6 @@ use std::{
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long the apply loop may take to hand over the entries that a view holds.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(1);
-/// How often a member asks whether it has applied all committed entries. It is well below the tolerance of
-/// times.
-const CONFIRM_EVERY: Duration = Duration::from_millis(500);
 
 #[derive(Clone)]
 pub(super) struct Member {
@@ -46,22 +43,6 @@ impl Drop for Task {
 }
 
 impl Member {
-    /// Passes a read barrier periodically, until `stopping` disconnects. Each barrier gives a lower bound on
-    /// the commit times of the entries after it.
-    pub(super) fn confirm(&self, stopping: &mpsc::Receiver<()>) {
-        while stopping.recv_timeout(CONFIRM_EVERY) == Err(mpsc::RecvTimeoutError::Timeout) {
-            let asked = self.now();
-            match catch_panic(|| complete(self.catch_up())) {
-                Ok(Ok(Some(_))) => self.tail().confirm(asked),
-                Ok(Ok(None) | Err(Error::Cancelled)) => {}
-                Ok(Err(error)) | Err(error) => {
-                    self.tail().health.failures += 1;
-                    tracing::error!(%error, "the archive's read barrier failed; please report this bug");
-                }
-            }
-        }
-    }
-
     /// Whether an object store lists `segment` with its full size. A file in a directory does not count,
     /// because its sync may have failed.
     async fn is_stored(&self, segment: Segment, bytes: u64) -> bool {

@@ -191,6 +191,13 @@ impl Archiver {
         Batch::new(&self.context, machine)
     }
 
+    /// Notes that the member begins a read barrier. Call the result if the barrier passes: the entries after it
+    /// were committed after this call. The times in the archive need a barrier about twice a second.
+    pub fn begin_barrier(&self) -> impl FnOnce() + Send {
+        let asked = self.context.now();
+        move || self.context.tail.lock().confirm(asked)
+    }
+
     /// Notes that a snapshot from the leader has replaced the state. Call it before readers see that state.
     pub fn skip(&self) {
         self.context.tail.lock().skip(self.context.now());
@@ -237,12 +244,10 @@ impl Archiver {
     pub fn start(&self, source: Arc<dyn Source>) -> Result<(), Error> {
         let settings = self.context.options.settings(source.cluster_id());
         let member = Member { context: self.context.clone(), source };
-        let mut uploader = Uploader::new(member.clone(), settings);
+        let mut uploader = Uploader::new(member, settings);
         let (stop, stopping) = mpsc::channel();
         let (running, ended) = mpsc::channel();
         let context = self.context.clone();
-        let (confirming, confirmed) = mpsc::channel();
-        thread::Builder::new().name("archive-clock".into()).spawn(move || member.confirm(&confirmed))?;
         thread::Builder::new().name("archive".into()).spawn(move || {
             let _running = running;
             let tick = Duration::from_micros(uploader.tick_us().unsigned_abs());
@@ -256,7 +261,6 @@ impl Archiver {
                 }
                 context.expire_loaded();
             }
-            drop(confirming);
             let finished = catch_panic(|| {
                 while !complete(uploader.finish()) {
                     thread::sleep(Duration::from_millis(1));

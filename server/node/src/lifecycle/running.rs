@@ -9,7 +9,7 @@ use crate::{
     },
     integrity::{check_joined, check_start, restore_bump_marker},
     startup::{Components, Started},
-    tasks::monitor,
+    tasks::{blocking, monitor},
     workers::{
         Watching,
         archiving::{self, Archive, MemberSource},
@@ -132,6 +132,7 @@ impl RunningNode {
         let interval = config.cluster.downgrade_check_time;
         monitor!(tasks, "downgrade", [log, cluster], downgrade::watch(&log, &cluster, interval));
         check_joined(integrity, check).await?;
+        self.start_timeline().await;
         let Some(archive) = &self.archive else { return Ok(()) };
         let source = MemberSource {
             database: database.clone(),
@@ -140,6 +141,15 @@ impl RunningNode {
             shutdown: shutdown.clone(),
         };
         archiving::start(archive, source, tasks).await
+    }
+
+    async fn start_timeline(&self) {
+        let Components { cluster, tasks, timeline, .. } = &*self.member;
+        let loaded = timeline.clone();
+        let cluster_id = cluster.cluster_id();
+        blocking(move || loaded.load(cluster_id)).await;
+        let archiver = self.archive.as_ref().map(|archive| archive.archiver.clone());
+        monitor!(tasks, "timeline", [timeline, archiver], timeline.run(archiver));
     }
 
     /// Makes a panic in `work` stop the member. The caller spawns the result.
@@ -209,6 +219,8 @@ impl RunningNode {
         // The threads end one after the other, and the commit loop makes a last commit.
         let threads = self.threads.clone();
         self.panic = spawn_blocking(move || threads.join()).await.err().map(Into::into);
+        let timeline = self.member.timeline.clone();
+        blocking(move || timeline.finish()).await;
         if let Some(archive) = self.archive.clone() {
             archiving::finish(archive, database).await;
         }

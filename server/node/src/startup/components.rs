@@ -24,6 +24,7 @@ use crate::{
     overload::{Admission, MemoryBudget},
     peer::PeerClient,
     tasks::{Shutdown, Tasks},
+    timeline::Timeline,
 };
 use crossbeam_channel::Sender;
 use oxetcd_config::Config;
@@ -45,6 +46,7 @@ pub(crate) struct Components {
     pub(crate) authorizer: Arc<Authorizer>,
     pub(crate) leases: Arc<LeaseManager>,
     pub(crate) integrity: Arc<Integrity>,
+    pub(crate) timeline: Arc<Timeline>,
     /// Present with `--autopilot`.
     pub(crate) autopilot: Option<Arc<Autopilot>>,
     pub(crate) reads: Arc<ReadPath>,
@@ -154,6 +156,7 @@ impl Components {
                 tasks.clone(),
                 metrics.clone(),
             )),
+            timeline: Arc::new(Timeline::new(database.clone(), log.clone())),
             autopilot: Autopilot::new(config, &database, &log, &cluster, &health, &metrics).map(Arc::new),
             reads: Arc::new(ReadPath::new(
                 database.clone(),

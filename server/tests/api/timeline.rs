@@ -1,0 +1,96 @@
+//! `GET /timeline`: times are right or unknown, through restarts, outages and replaced data.
+
+use crate::{
+    harness::{ask, cluster::Cluster},
+    support::{Server, http, http_get, wait_until},
+};
+use serde_json::Value;
+use std::fs;
+
+fn timeline(endpoint: &str, query: &str) -> Value {
+    let (status, body) = http_get(endpoint, &format!("/timeline?{query}"));
+    assert_eq!(status, 200, "{body}");
+    serde_json::from_str(&body).expect("JSON")
+}
+
+fn time_of(endpoint: &str, revision: i64) -> Option<i64> {
+    timeline(endpoint, &format!("revisions={revision}"))["times_ms"][0].as_i64()
+}
+
+fn revision_at(endpoint: &str, time_ms: i64) -> Option<i64> {
+    timeline(endpoint, &format!("at={time_ms}"))["at"]["revision"].as_i64()
+}
+
+fn now_ms() -> i64 {
+    jiff::Timestamp::now().as_millisecond()
+}
+
+/// Writes a key until the member at `endpoint` knows the time of the write, which it may not on a busy machine.
+/// Returns the revision and its time.
+async fn timed_write(endpoint: &str) -> (i64, i64) {
+    let url = format!("http://{endpoint}");
+    let mut timed = None;
+    wait_until("a write has a time", async || {
+        let before_ms = now_ms();
+        ask::put(&url, "key", "value").await.expect("a put");
+        let revision = ask::get(&url, "key").await.expect("a range").kvs[0].mod_revision;
+        timed = time_of(endpoint, revision).map(|time_ms| (revision, time_ms));
+        assert!(timed.is_none_or(|(_, time_ms)| (before_ms..=now_ms()).contains(&time_ms)));
+        timed.is_some()
+    })
+    .await;
+    timed.expect("a time")
+}
+
+#[tokio::test]
+async fn times_survive_a_restart_but_not_a_replacement_of_the_data() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let before_ms = now_ms();
+    let server = Server::start(dir.path(), &["--listen-client-http-urls=http://127.0.0.1:0"]);
+    let (revision, time_ms) = timed_write(server.endpoint()).await;
+    assert_eq!(revision_at(server.http().expect("an HTTP port"), time_ms), Some(revision));
+    assert_eq!(revision_at(server.endpoint(), before_ms), None);
+    assert_eq!(revision_at(server.endpoint(), i64::MIN), None);
+    let too_many = format!("revisions={}", ["1"; 501].join(","));
+    for query in ["", "at=noon", "revisions=1,,2", &too_many] {
+        assert_eq!(http(server.endpoint(), "GET", &format!("/timeline?{query}"), "").status, 400, "{query}");
+    }
+    assert!(server.terminate().success());
+
+    let stopped_ms = now_ms();
+    let server = Server::start(dir.path(), &[]);
+    assert_eq!(time_of(server.endpoint(), revision), Some(time_ms));
+    wait_until("the downtime is known", async || {
+        revision_at(server.endpoint(), stopped_ms) == Some(revision)
+    })
+    .await;
+    server.kill();
+
+    // The new cluster has the ids of the old one.
+    for name in ["member/snap", "member/wal"] {
+        fs::remove_dir_all(dir.path().join(name)).expect("removed");
+    }
+    let server = Server::start(dir.path(), &[]);
+    wait_until("the old times are gone", async || revision_at(server.endpoint(), time_ms).is_none()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier"]
+async fn a_member_that_catches_up_does_not_take_the_time_of_applying_for_that_of_the_commit() {
+    let mut cluster = Cluster::start(3).await;
+    let leader = cluster.leader().await;
+    let follower = cluster.others(&[leader])[0];
+    let [healthy, lagging] = [leader, follower].map(|index| cluster.member(index).client.to_string());
+    let (early, early_ms) = timed_write(&lagging).await;
+
+    cluster.member(follower).pause();
+    let (missed, missed_ms) = timed_write(&healthy).await;
+    wait_until("the outage exceeds the tolerance", async || now_ms() > missed_ms + 3500).await;
+    cluster.member(follower).resume();
+
+    timed_write(&lagging).await;
+    assert_eq!(time_of(&lagging, early), Some(early_ms));
+    assert_eq!(time_of(&lagging, missed), None);
+    assert_eq!(revision_at(&lagging, missed_ms + 3000), None);
+    assert_eq!(revision_at(&healthy, missed_ms + 3000), Some(missed));
+}
