@@ -36,6 +36,7 @@ mod offline;
 pub mod print;
 pub mod progress;
 mod remedy;
+mod time;
 mod transfer;
 pub mod utl;
 pub mod v2ctl;

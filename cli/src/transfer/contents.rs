@@ -18,7 +18,8 @@ pub(crate) struct Contents {
     /// the first key.
     pub(super) has_value: Option<bool>,
     pub(super) has_list_without_values: bool,
-    pub(super) is_limited: bool,
+    /// The file is the output of a `get --limit` that left keys out.
+    pub(crate) is_limited: bool,
     /// The file contains a fragment of etcd's or Consul's output, so a program has rewritten it.
     pub(super) is_trimmed: bool,
     pub(super) decoder: Decoder,

@@ -1,9 +1,12 @@
 //! Why a file cannot be imported.
 
 use super::{SETTLE, VERSION};
-use crate::go::{os_error, quote::quote};
+use crate::{
+    go::{os_error, quote::quote},
+    print::one_line,
+};
 use bytes::Bytes;
-use std::io;
+use std::{io, path::PathBuf};
 
 /// A file that cannot be imported.
 #[derive(Debug, thiserror::Error)]
@@ -16,10 +19,29 @@ pub(crate) enum InputError {
         "the {0} may be base64, as etcd and Consul write them, or text that is decoded already; {SETTLE}"
     )]
     MaybeDecoded(&'static str),
+    #[error("{}: {problem}", one_line(.path.as_os_str().as_encoded_bytes()))]
+    File { path: PathBuf, problem: FileProblem },
     #[error("{}", os_error(.0))]
     Read(io::Error),
     #[error("temporary file in {}: {}", std::env::temp_dir().display(), os_error(.0))]
     Spool(io::Error),
+}
+
+/// What is wrong with a file in an imported directory.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum FileProblem {
+    #[error("the name cannot be a key, because it is not UTF-8 or has a control character; rename the file")]
+    Name,
+    #[error("the link is broken")]
+    BrokenLink,
+    #[error("the link leads to a directory that contains it")]
+    Loop,
+    #[error("it is neither a regular file nor a directory")]
+    Special,
+    #[error("the file is larger than {0} bytes; for such values, raise --max-recv-bytes")]
+    TooLarge(usize),
+    #[error("{}", os_error(.0))]
+    Read(#[from] io::Error),
 }
 
 /// What is wrong with a line.

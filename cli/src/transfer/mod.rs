@@ -3,6 +3,7 @@
 //! Everything here streams: memory depends on the largest value, not on the size of a file.
 
 mod contents;
+mod directory;
 mod encoding;
 mod entry;
 mod error;
@@ -15,11 +16,12 @@ mod text;
 mod write;
 
 pub(crate) use contents::Contents;
+pub(crate) use directory::{is_dot_file, read_directory};
 pub(crate) use encoding::Base64;
-pub(crate) use error::{InputError, Problem};
+pub(crate) use error::{FileProblem, InputError, Problem};
 pub(crate) use read::{Options, read};
 pub(crate) use spool::Spool;
-pub(crate) use write::{Writer, as_text};
+pub(crate) use write::{Writer, as_text, json_field};
 
 use bytes::Bytes;
 use oxetcd_api::LeaseId;
@@ -32,6 +34,15 @@ const VERSION: u64 = 1;
 const SETTLE: &str = "say which are base64 with --base64=none, keys, values or both";
 /// The longest TTL that etcd grants.
 pub(crate) const MAX_TTL_S: i64 = 9_000_000_000;
+
+/// The keys that hold the cluster's limits.
+const LIMITS_PREFIX: &str = "/oxetcd/limits/";
+
+/// Whether `key` holds one of the cluster's limits, and `prefix` does not name the limits explicitly. Export,
+/// pruning and rollback leave such keys alone.
+pub(crate) fn is_reserved(key: &[u8], prefix: &[u8]) -> bool {
+    key.starts_with(LIMITS_PREFIX.as_bytes()) && !prefix.starts_with(LIMITS_PREFIX.as_bytes())
+}
 
 /// Reads a file as `import --base64=...` does, and formats its error or warnings. This is the entry point for
 /// fuzzing.
@@ -56,12 +67,18 @@ pub(crate) struct Record {
     /// The lease's time to live, if the file has it; 0 if the lease had ended.
     #[prost(int64, optional, tag = "4")]
     pub(crate) ttl_s: Option<i64>,
-    /// Where it begins in the file.
+    /// Where it begins in the file; 0 if the source has no lines.
     #[prost(uint64, tag = "5")]
     pub(crate) line: u64,
     /// The lease's id is wrong if the file [has rounded leases](Contents::has_rounded_leases).
     #[prost(bool, tag = "6")]
     pub(crate) lease_looks_rounded: bool,
+}
+
+impl AsRef<Record> for Record {
+    fn as_ref(&self) -> &Record {
+        self
+    }
 }
 
 impl Record {

@@ -4,28 +4,27 @@
 use super::{InputError, Problem, Record};
 use bytes::Bytes;
 use oxetcd_storage::internal::{self, read_record, write_record};
-use prost::Message as _;
+use prost::Message;
 use std::{
     collections::HashMap,
     hash::{BuildHasher, RandomState},
     io::{self, BufReader, BufWriter, Read, Write},
+    marker::PhantomData,
 };
 
 const BUFFER_BYTES: usize = 64 << 10;
 
-/// Records in an unlinked file, each after its length.
-pub(crate) struct Spool {
+/// Messages in an unlinked file, each after its length.
+pub(crate) struct Spool<T = Record> {
     file: BufWriter<internal::Spool>,
     count: u64,
-    last_key: Bytes,
-    is_ascending: bool,
+    message: PhantomData<T>,
 }
 
-impl Spool {
+impl<T: Message + Default> Spool<T> {
     pub(crate) fn new() -> Result<Self, InputError> {
         let file = internal::Spool::create_in(&std::env::temp_dir()).map_err(InputError::Spool)?;
-        let file = BufWriter::with_capacity(BUFFER_BYTES, file);
-        Ok(Spool { file, count: 0, last_key: Bytes::new(), is_ascending: true })
+        Ok(Spool { file: BufWriter::with_capacity(BUFFER_BYTES, file), count: 0, message: PhantomData })
     }
 
     pub(crate) fn count(&self) -> u64 {
@@ -33,19 +32,46 @@ impl Spool {
     }
 
     /// Appends a record. Not to be called after [`Spool::records`].
-    pub(crate) fn push(&mut self, record: &Record) -> Result<(), InputError> {
-        self.is_ascending &= self.last_key < record.key;
-        self.last_key = record.key.clone();
+    pub(crate) fn push(&mut self, record: &T) -> Result<(), InputError> {
         self.count += 1;
         write_record(&mut self.file, &record.encode_to_vec()).map_err(InputError::Spool)
     }
 
     /// The records, from the first.
-    pub(crate) fn records(&mut self) -> Result<impl Iterator<Item = Result<Record, InputError>>, InputError> {
+    pub(crate) fn records(&mut self) -> Result<impl Iterator<Item = Result<T, InputError>>, InputError> {
         self.file.flush().map_err(InputError::Spool)?;
         self.file.get_mut().rewind();
         let mut file = BufReader::with_capacity(BUFFER_BYTES, self.file.get_mut());
         Ok((0..self.count).map(move |_| next(&mut file).map_err(InputError::Spool)))
+    }
+}
+
+type Keys<'a> = Box<dyn Iterator<Item = Result<Bytes, InputError>> + 'a>;
+
+impl Spool {
+    fn is_ascending(&mut self) -> Result<bool, InputError> {
+        let mut previous = Bytes::new();
+        for record in self.records()? {
+            let key = record?.key;
+            if key <= previous {
+                return Ok(false);
+            }
+            previous = key;
+        }
+        Ok(true)
+    }
+
+    /// The keys in byte order. Unless the records are in that order, all keys are held in memory.
+    pub(crate) fn sorted_keys(&mut self) -> Result<Keys<'_>, InputError> {
+        let is_ascending = self.is_ascending()?;
+        // The copy releases the record's value.
+        let keys = self.records()?.map(|record| Ok(Bytes::copy_from_slice(&record?.key)));
+        if is_ascending {
+            return Ok(Box::new(keys));
+        }
+        let mut keys = keys.collect::<Result<Vec<_>, InputError>>()?;
+        keys.sort_unstable();
+        Ok(Box::new(keys.into_iter().map(Ok)))
     }
 
     /// Fails if a key occurs twice. Takes eight bytes of memory per key, unless the keys are sorted.
@@ -53,7 +79,7 @@ impl Spool {
         /// How many repeated hashes are checked for duplicate keys: enough that not all can be mere
         /// collisions.
         const MAX_SUSPECTS: usize = 1000;
-        if self.is_ascending {
+        if self.is_ascending()? {
             return Ok(());
         }
         let hasher = RandomState::new();
@@ -78,6 +104,6 @@ impl Spool {
     }
 }
 
-fn next(file: &mut impl Read) -> io::Result<Record> {
-    Ok(Record::decode(Bytes::from(read_record(file)?))?)
+fn next<T: Message + Default>(file: &mut impl Read) -> io::Result<T> {
+    Ok(T::decode(Bytes::from(read_record(file)?))?)
 }

@@ -1,6 +1,6 @@
 //! Writes an export: a header, one line for each key, and a last line by which a truncated file is noticed.
 
-use super::{FORMAT, VERSION};
+use super::{FORMAT, LIMITS_PREFIX, VERSION, is_reserved};
 use crate::{
     go::quote::quote,
     print::{Output, padded_hex},
@@ -22,6 +22,7 @@ pub(crate) struct Writer<'a> {
     out: &'a Output,
     prefix: &'a [u8],
     count: u64,
+    has_skipped_limits: bool,
     bar: ProgressBar,
 }
 
@@ -36,12 +37,16 @@ impl<'a> Writer<'a> {
             true => ProgressBar::hidden(),
             false => progress::phase("Exporting", total.unsigned_abs()),
         };
-        Writer { out, prefix, count: 0, bar }
+        Writer { out, prefix, count: 0, has_skipped_limits: false, bar }
     }
 
     /// Writes a key. `ttl_s` is used if it has a lease; it is not positive if that has ended, and `None` if
     /// unknown.
     pub(crate) fn key(&mut self, kv: &KeyValue, ttl_s: Option<i64>) {
+        if is_reserved(&kv.key, self.prefix) {
+            self.has_skipped_limits = true;
+            return;
+        }
         self.out.write(b"{");
         field(self.out, "key", &kv.key);
         self.out.write(b",");
@@ -61,16 +66,24 @@ impl<'a> Writer<'a> {
         self.out.line(format_args!(r#"{{"end":true,"count":{}}}"#, self.count));
         self.out.flush();
         self.bar.finish_and_clear();
-        if self.count == 0 {
+        if self.has_skipped_limits {
+            errln!(
+                "Warning: the cluster's limits are left out; to export them, name the prefix {LIMITS_PREFIX}"
+            );
+        } else if self.count == 0 {
             errln!("Warning: no key has the prefix {}", quote(self.prefix));
         }
     }
 }
 
 fn field(out: &Output, name: &str, bytes: &[u8]) {
-    let field = match as_text(bytes) {
+    out.write(json_field(name, bytes).as_bytes());
+}
+
+/// A JSON field `name` with `bytes` as text, or else a field `name_base64`.
+pub(crate) fn json_field(name: &str, bytes: &[u8]) -> String {
+    match as_text(bytes) {
         Some(text) => format!(r#""{name}":{}"#, serde_json::to_string(text).expect("a string is valid JSON")),
         None => format!(r#""{name}_base64":"{}""#, Base64Display::new(bytes, &STANDARD)),
-    };
-    out.write(field.as_bytes());
+    }
 }

@@ -65,7 +65,7 @@ fn paged_export_reads_a_single_revision() {
             .map(|at| line(format!("/{at:03}"), &"v".repeat(if at < 60 { 1 } else { 10_000 })))
             .collect::<String>(),
     );
-    store.ok("import f");
+    store.ok_in_parts("import f");
     let before = store.ok("export /");
     assert_eq!(before.lines().count(), 162);
     let mut export = store.command("export / --max-recv-bytes=50000").spawn().expect("it starts");

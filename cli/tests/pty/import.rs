@@ -12,7 +12,11 @@ use oxetcd_api::etcdserverpb::RangeRequest;
 use oxetcd_client::{Client, Config};
 use oxetcd_testkit::relay::{Connection, Relay};
 use std::{
-    io::Write as _,
+    ffi::OsStr,
+    fs,
+    io::{self, Write as _},
+    os::unix::{ffi::OsStrExt as _, fs::symlink, net::UnixListener},
+    path::Path,
     process::{Command, Stdio},
     sync::mpsc,
 };
@@ -79,7 +83,7 @@ fn a_missing_permission_changes_nothing() {
     let problem = String::from_utf8_lossy(&refused.stderr);
     assert!(problem.contains("line 301") && problem.contains("all keys of that lease"), "{problem}");
     assert_eq!(store.ok("ls /k/ --user u:p"), "");
-    store.ok("import f --user u:p --leases drop");
+    store.ok_in_parts("import f --user u:p --leases drop");
     assert_eq!(store.ok("ls /k/00 --user u:p").lines().count(), 100);
 }
 
@@ -115,13 +119,55 @@ fn conflicts_are_diffed_skipped_or_overwritten() {
 fn import_adapts_to_small_limits_and_resumes() {
     let store = Store::start(&["--max-txn-ops=10", "--max-request-bytes=3000"]);
     store.file(many(130));
-    store.ok("import f");
+    store.ok_in_parts("import f");
     store
         .file(many(300) + &(0..20).map(|at| line(format!("/l/{at}"), &"v".repeat(1000))).collect::<String>());
-    assert_eq!(store.ok("import f"), "190 created, 0 replaced, 130 unchanged\n");
+    assert_eq!(store.ok_in_parts("import f"), "190 created, 0 replaced, 130 unchanged\n");
     let revision = store.revision();
     assert_eq!(store.ok("import f"), "0 created, 0 replaced, 320 unchanged\n");
     assert_eq!((store.keys("/").len(), store.revision()), (320, revision));
+}
+
+#[test]
+fn a_directory_is_stored_byte_for_byte_without_its_dot_files() {
+    let store = Store::start(&[]);
+    let root = store.server.dir.path().join(".checkout");
+    let files: [(&str, &[u8]); 7] = [
+        ("a.b", b"no newline"),
+        ("a/bom", b"\xef\xbb\xbfhost=db1\r\n"),
+        ("a/utf-16", b"\xff\xfeh\0\r\0\n\0"),
+        ("a/latin 1 \u{e9}", b"caf\xe9\r"),
+        ("empty", b""),
+        (".env", b"secret"),
+        ("a/.git/config", b"secret"),
+    ];
+    fs::create_dir_all(root.join("a/.git")).expect("a directory");
+    for (name, content) in files {
+        fs::write(root.join(name), content).expect("a file");
+    }
+    symlink("a.b", root.join("link")).expect("a link");
+    symlink("editor@host", root.join(".#a.b")).expect("a link");
+    store.put("/c/.kept", "");
+    store.put("/c/stale", "");
+    store.ok("import .checkout/ --dest-prefix /c/ --prune");
+    let others: [(&str, &[u8]); 2] = [("link", b"no newline"), (".kept", b"")];
+    let expected = files[..5].iter().chain(&others).map(|(name, content)| ((*name).into(), content.to_vec()));
+    assert_eq!(store.keys("/c/"), expected.collect());
+
+    store.fails("import .checkout", 128, "needs --dest-prefix");
+    store.fails("import .checkout --dest-prefix /c", 128, "ends in a separator");
+    let refuses = |name: &[u8], make: &dyn Fn(&Path) -> io::Result<()>, code, message| {
+        let path = root.join(OsStr::from_bytes(name));
+        make(&path).expect("made");
+        store.fails("import .checkout --dest-prefix /d/", code, message);
+        fs::remove_file(path).expect("removed");
+    };
+    refuses(b"caf\xe9", &|path| fs::write(path, ""), 3, r#"caf\xe9": the name cannot be a key"#);
+    refuses(b"name\r", &|path| fs::write(path, ""), 3, r#"name\r": the name cannot be a key"#);
+    refuses(b"z", &|path| symlink("missing", path), 6, ".checkout/z: the link is broken");
+    refuses(b"a/z", &|path| symlink("..", path), 3, "a/z: the link leads to a directory that contains it");
+    refuses(b"z", &|path| UnixListener::bind(path).map(drop), 3, "z: it is neither a regular file");
+    refuses(b"z", &|path| fs::write(path, vec![0; 2 << 20]), 1, "Error: key \"/d/z\": ");
 }
 
 #[test]

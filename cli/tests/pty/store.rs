@@ -5,8 +5,9 @@ use super::{
     server::{ETCDCTL, PATIENCE, Server},
 };
 use bytes::Bytes;
-use oxetcd_api::etcdserverpb::{PutRequest, RangeRequest};
+use oxetcd_api::etcdserverpb::{LeaseGrantRequest, PutRequest, RangeRequest, RequestOp, TxnRequest};
 use oxetcd_client::{Client, Config};
+use oxetcd_testkit::http::http_get;
 use std::{
     collections::BTreeMap,
     process::{Command, Stdio},
@@ -45,6 +46,32 @@ impl Store {
         self.in_time(self.client.put(put)).expect("a put").header.expect("a header").revision
     }
 
+    /// Runs one operation, and returns the revision.
+    pub(crate) fn write(&self, operation: impl Into<RequestOp>) -> i64 {
+        let txn = self.client.txn(TxnRequest::default().and_then(operation));
+        self.in_time(txn).expect("a transaction").header.expect("a header").revision
+    }
+
+    /// Grants a lease that outlasts the test, and returns its id.
+    pub(crate) fn grant(&self) -> i64 {
+        self.in_time(self.client.lease_grant(LeaseGrantRequest::new(3600))).expect("a lease").id
+    }
+
+    /// The time that the member gives to `revision`. A busy machine can leave it unknown.
+    pub(crate) fn time_of(&self, revision: i64) -> Option<jiff::Timestamp> {
+        let (_, body) = http_get(self.server.endpoint(), &format!("/timeline?revisions={revision}"));
+        let answer: serde_json::Value = serde_json::from_str(&body).expect("JSON");
+        jiff::Timestamp::from_millisecond(answer["times_ms"][0].as_i64()?).ok()
+    }
+
+    /// Writes the key `mark` until a write has a time. Returns that write's revision and time.
+    pub(crate) fn mark(&self) -> (i64, jiff::Timestamp) {
+        let timed = (0..50)
+            .map(|_| self.put("mark", ""))
+            .find_map(|revision| Some((revision, self.time_of(revision)?)));
+        timed.expect("a write with a time")
+    }
+
     /// The keys below `prefix`, without it.
     pub(crate) fn keys(&self, prefix: &str) -> Keys {
         let range = self.client.range(RangeRequest::prefix(Bytes::from(prefix.to_owned())));
@@ -79,6 +106,27 @@ impl Store {
         let problem = String::from_utf8_lossy(&output.stderr);
         assert!(output.status.success() && problem.is_empty(), "{line}: {problem}");
         String::from_utf8(output.stdout).expect("text")
+    }
+
+    /// The standard output and standard error of a command that must exit with `code`.
+    #[track_caller]
+    pub(crate) fn exits(&self, line: &str, code: i32) -> (String, String) {
+        let output = self.command(line).output_in_time().expect("it starts");
+        let [shown, problem] =
+            [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).expect("text"));
+        assert_eq!(output.status.code(), Some(code), "{line}: {shown}{problem}");
+        (shown, problem)
+    }
+
+    /// The output of an import that must succeed, and announce that it takes several transactions.
+    #[track_caller]
+    pub(crate) fn ok_in_parts(&self, line: &str) -> String {
+        let (shown, notice) = self.exits(line, 0);
+        assert!(
+            notice.starts_with("The plan changes") && notice.contains("\nTo resume it: etcdctl "),
+            "{notice}"
+        );
+        shown
     }
 
     /// Checks that a command fails with `code` and `message`, and changes no key.

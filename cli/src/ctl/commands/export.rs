@@ -31,7 +31,7 @@ pub(super) static EXPORT: Command = Command {
     usage: "[options] <prefix>",
     long: "Writes the keys with a prefix, all from one revision, to standard output: one line of JSON per key. \
            `import` reads it. The prefix \"\" is all keys.",
-    example: "  etcdctl export /app/ > app.jsonl\n  etcdctl export /app/ --rev 41 | etcdctl import - --skip-existing",
+    example: "  etcdctl export /app/ > app.jsonl\n  etcdctl export /app/ --rev 41 > before.jsonl",
     group: Some(KEY_VALUE),
     flags: &[&CONSISTENCY, &REV],
     run: Some(|invocation| Box::pin(run(invocation))),

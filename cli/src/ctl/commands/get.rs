@@ -1,11 +1,12 @@
 //! `get`: reads keys.
 
-use super::{bad_args, failed, is_serializable};
+use super::{bad_args, failed, is_serializable, timeline::Timeline};
 use crate::{
     args::{Command, Failure, Flag, Invocation, Matches},
     ctl::{KEY_VALUE, Session},
     exit,
     print::{Decoder, Format},
+    time,
 };
 use bytes::Bytes;
 use oxetcd_api::{
@@ -17,6 +18,7 @@ use oxetcd_api::{
 };
 use oxetcd_client::{Client, Error};
 
+static AT: Flag = Flag::text("at", "", "read the state at this time: \"2030-01-31 09:14\" or \"10m ago\"");
 pub(super) static CONSISTENCY: Flag =
     Flag::text("consistency", "l", "l: linearizable; s: serializable, which may be stale")
         .choices(&["l", "s"]);
@@ -45,6 +47,7 @@ pub(super) static GET: Command = Command {
     example: "  etcdctl get /app/name\n  etcdctl get /app/ --prefix --keys-only",
     group: Some(KEY_VALUE),
     flags: &[
+        &AT,
         &CONSISTENCY,
         &COUNT_ONLY,
         &DECODE,
@@ -67,11 +70,16 @@ pub(super) static GET: Command = Command {
 };
 
 async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
-    let request = range_request(&invocation.matches)?;
+    let mut request = request_without_time(&invocation.matches)?;
+    let at = time_of(&invocation.matches)?;
     let mut session = begin(invocation)?;
     let matches = &invocation.matches;
-    let deadline = session.deadline();
+    let mut deadline = session.deadline();
     let client = session.connect().await?;
+    if let Some(time) = at {
+        request.revision = Timeline::new(&session, &client).revision_at(time).await?;
+        deadline = session.deadline();
+    }
     let checked = check_format(matches, &mut session);
     let decoder = matches.bool(&DECODE).then(|| Decoder::new(&session.out, session.style)).transpose()?;
     let mut decoder = decoder.map(|decoder| decoder.for_range(!request.range_end.is_empty()));
@@ -100,9 +108,17 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     show(&response)
 }
 
-/// With `--decode`, a command is no longer one of etcd's.
+/// The time of `--at`.
+fn time_of(matches: &Matches) -> Result<Option<jiff::Timestamp>, Failure> {
+    if matches.is_set(&AT) && matches.is_set(&REV) {
+        return Err(bad_args("`--at` and `--rev` cannot be set at the same time, choose one"));
+    }
+    matches.is_set(&AT).then(|| time::parse_flag(&AT, &matches.text(&AT))).transpose()
+}
+
+/// With `--decode` or `--at`, a command is no longer one of etcd's.
 pub(super) fn begin(invocation: &mut Invocation) -> Result<Session, Failure> {
-    if invocation.matches.bool(&DECODE) {
+    if invocation.matches.bool(&DECODE) || invocation.matches.is_set(&AT) {
         Session::begin_extension(invocation)
     } else {
         Session::begin(invocation)
@@ -143,8 +159,16 @@ fn check_format(matches: &Matches, session: &mut Session) -> Result<(), Failure>
     Ok(())
 }
 
-/// Builds the request from arguments and flags; `txn` uses it too.
+/// Builds the request of a `get` within `txn`.
 pub(super) fn range_request(matches: &Matches) -> Result<RangeRequest, Failure> {
+    if matches.is_set(&AT) {
+        return Err(bad_args("a transaction cannot use --at; use --rev"));
+    }
+    request_without_time(matches)
+}
+
+/// Builds the request from the arguments, and from all flags except `--at`.
+fn request_without_time(matches: &Matches) -> Result<RangeRequest, Failure> {
     let prefix = matches.bool(&PREFIX);
     let from_key = matches.bool(&FROM_KEY);
     let Some(key) = matches.args.first() else {

@@ -7,6 +7,7 @@ mod cluster_health;
 mod compaction;
 mod defrag;
 mod del;
+mod diff;
 mod doctor;
 mod downgrade;
 mod elect;
@@ -15,6 +16,7 @@ mod exec;
 mod export;
 mod get;
 mod held_key;
+mod history;
 mod import;
 mod lease;
 mod lock;
@@ -25,8 +27,11 @@ mod member;
 mod move_leader;
 mod paging;
 mod put;
+mod reconcile;
 mod role;
+mod rollback;
 mod snapshot;
+mod timeline;
 mod top;
 mod txn;
 mod user;
@@ -75,6 +80,8 @@ pub(super) static ALL: &[&Command] = &[
     &ls::LS,
     &export::EXPORT,
     &import::IMPORT,
+    &history::HISTORY,
+    &rollback::ROLLBACK,
     &user::USER,
     &role::ROLE,
     &cluster_health::CLUSTER_HEALTH,

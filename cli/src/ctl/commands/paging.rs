@@ -3,7 +3,10 @@
 use super::{bad_args, failed};
 use crate::args::{Failure, Flag, Matches};
 use bytes::Bytes;
-use oxetcd_api::etcdserverpb::{RangeRequest, RangeResponse};
+use oxetcd_api::{
+    etcdserverpb::{RangeRequest, RangeResponse},
+    mvccpb::KeyValue,
+};
 use oxetcd_client::{Client, Error, ErrorKind};
 use prost::Message as _;
 
@@ -25,6 +28,36 @@ pub(super) fn is_too_large(error: &Error) -> bool {
     matches!(error.kind(), Some(ErrorKind::RequestTooLarge | ErrorKind::TooManyOperations))
         || error.exceeds_receive_limit()
         || error.exceeds_send_limit()
+}
+
+/// The cluster's current revision. It reads `key`, which the caller must be allowed to read.
+pub(super) async fn current_revision(client: &Client, key: Bytes) -> Result<i64, Failure> {
+    let request = RangeRequest { count_only: true, ..RangeRequest::key(key) };
+    Ok(client.range(request).await.map_err(failed)?.header.unwrap_or_default().revision)
+}
+
+/// The keys of a range, one at a time.
+pub(super) struct Keys<'a> {
+    pages: Pages<'a>,
+    page: std::vec::IntoIter<KeyValue>,
+    has_more: bool,
+}
+
+impl<'a> Keys<'a> {
+    /// The keys with `prefix` at `revision`, where 0 is the current revision.
+    pub(super) fn with_prefix(client: &'a Client, prefix: &Bytes, revision: i64) -> Self {
+        let pages = Pages::new(client, RangeRequest { revision, ..RangeRequest::prefix(prefix.clone()) });
+        Keys { pages, page: Vec::new().into_iter(), has_more: true }
+    }
+
+    pub(super) async fn next(&mut self) -> Result<Option<KeyValue>, Failure> {
+        while self.page.len() == 0 && self.has_more {
+            let page = self.pages.next().await?;
+            self.has_more = page.more;
+            self.page = page.kvs.into_iter();
+        }
+        Ok(self.page.next())
+    }
 }
 
 /// A cursor in a range.
@@ -83,7 +116,7 @@ impl<'a> Pages<'a> {
         let revision = self.request.revision;
         match error.kind() {
             Some(ErrorKind::Compacted) => failed(format!(
-                "{error}; revision {revision} is left only in snapshots, which `etcdutl export` reads"
+                "{error}; revision {revision} is left only in snapshots and in the archive; `etcdutl export` reads a snapshot"
             )),
             _ if is_too_large(error) => failed(format!("{error}; raise --max-recv-bytes")),
             _ => failed(error.clone()),

@@ -1,7 +1,6 @@
 //! `archive`: lists, verifies and restores the continuous backups of `etcd --archive-url`.
 
 mod report;
-mod time;
 
 use super::{failed, require, style, usage};
 use crate::{
@@ -9,7 +8,7 @@ use crate::{
     exit,
     interrupt::Interrupt,
     print::{Format, Style, show},
-    progress,
+    progress, time,
 };
 use oxetcd_archive::{Archive, Error, Identities, Store, Target};
 use oxetcd_datadir::bump::safe_revision;
@@ -125,16 +124,7 @@ fn target(invocation: &Invocation) -> Result<Target, Failure> {
         }
         (true, _) => Ok(Target::Revision(matches.int(&TO_REVISION))),
         (_, true) => {
-            let text = matches.text(&TO_TIME);
-            let time = time::parse(&text, &jiff::ZonedDateTime::now())
-                .map_err(|error| Failure::new(exit::ERROR, format!("--to-time {text:?}: {error}")))?;
-            // The minute allows for clocks that differ.
-            if time.as_second() > jiff::Timestamp::now().as_second() + 60 {
-                return Err(failed(format!(
-                    "--to-time {text:?} is {time}, which is in the future; check the time zone, or omit the flag to \
-                     restore the newest state"
-                )));
-            }
+            let time = time::parse_flag(&TO_TIME, &matches.text(&TO_TIME))?;
             errln!("Restoring up to {time}");
             Ok(Target::Time(time.as_microsecond()))
         }

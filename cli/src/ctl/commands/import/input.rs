@@ -1,4 +1,4 @@
-//! The first pass: parses the file, selects and renames its keys, and spools them.
+//! Reads the source of an import, selects and renames its keys, and spools them.
 
 use crate::{
     args::Failure,
@@ -6,7 +6,7 @@ use crate::{
     go::quote::quote,
     print::{counted, one_line},
     progress,
-    transfer::{self, Contents, InputError, Options, Problem, Record, Spool},
+    transfer::{self, Contents, FileProblem, InputError, Options, Problem, Record, Spool},
     waiting,
 };
 use bytes::Bytes;
@@ -15,6 +15,7 @@ use std::{
     fs::File,
     io::{self, Read},
     os::unix::ffi::OsStrExt as _,
+    path::Path,
 };
 
 /// `--prefix` and `--dest-prefix`, if given.
@@ -46,16 +47,34 @@ pub(super) fn is_stdin(path: &[u8]) -> bool {
     path == b"-" || matches!((named, stdin), (Ok(a), Ok(b)) if (a.st_dev, a.st_ino) == (b.st_dev, b.st_ino))
 }
 
+/// Whether `path` names a directory.
+pub(super) fn is_directory(path: &[u8]) -> bool {
+    path != b"-" && Path::new(OsStr::from_bytes(path)).is_dir()
+}
+
+/// Reads the directory at `path`. Each key is `prefix` and a file's relative path.
+pub(super) fn load_directory(path: &[u8], prefix: &[u8], max_value_bytes: usize) -> Result<Spool, Failure> {
+    transfer::read_directory(Path::new(OsStr::from_bytes(path)), prefix, max_value_bytes)
+        .map_err(|error| Failure::new(exit_code(&error), format!("{error}\nNothing was imported.")))
+}
+
+fn exit_code(error: &InputError) -> u8 {
+    match error {
+        InputError::Read(_)
+        | InputError::Spool(_)
+        | InputError::File { problem: FileProblem::Read(_) | FileProblem::BrokenLink, .. } => exit::IO,
+        _ => exit::INVALID_INPUT,
+    }
+}
+
 /// Reads the file at `path`, and prints its warnings.
 pub(super) fn load(path: &[u8], options: Options, prefixes: &Prefixes) -> Result<(Spool, Contents), Failure> {
     let name = if path == b"-" { "standard input".to_owned() } else { one_line(path) };
     let refuse = |code, problem: &dyn std::fmt::Display| {
         Failure::new(code, format!("{name}: {problem}\nNothing was imported."))
     };
-    let (spool, contents) = parse(path, options, prefixes).map_err(|error| match error {
-        InputError::Read(_) | InputError::Spool(_) => refuse(exit::IO, &error),
-        _ => refuse(exit::INVALID_INPUT, &error),
-    })?;
+    let (spool, contents) =
+        parse(path, options, prefixes).map_err(|error| refuse(exit_code(&error), &error))?;
     // First, because a wrong encoding also explains a prefix that matches nothing.
     for warning in contents.warnings() {
         errln!("Warning: {warning}");

@@ -1,26 +1,20 @@
-//! `import`: writes the keys of a file.
-//!
-//! There are three passes. The first parses the file into a spool. The second compares the spool with the
-//! cluster, and finds every obstacle to the import. Only the third writes, in transactions that fail if a key
-//! has changed since it was read.
+//! `import`: writes the keys of a file or a directory.
 
-mod batches;
-mod check;
-mod error;
 mod input;
-mod plan;
-mod write;
 
-use super::bad_args;
+use super::{
+    bad_args,
+    reconcile::{
+        self, DRY_RUN, EXIT_CODE, Existing, Goal, IF_UNCHANGED_SINCE, Leases, Policy, Prune, Run, YES,
+    },
+};
 use crate::{
     args::{Command, Failure, Flag, Invocation, Matches},
     ctl::{KEY_VALUE, Prompt, Session},
     exit,
-    print::Format,
-    transfer::{Base64, Options},
+    transfer::{Base64, Contents, Options, Spool},
 };
-use batches::Batches;
-use plan::{Existing, Leases, Planner, Policy};
+use input::Prefixes;
 
 /// The limit of a value in the file, at the default of `--max-recv-bytes`.
 const MAX_VALUE_BYTES: usize = 64 << 20;
@@ -34,9 +28,11 @@ static BASE64: Flag = Flag::text(
     "which of the file's fields are base64: none, keys, values or both (default: by its format)",
 )
 .choices(&["none", "keys", "values", "both"]);
-static DEST_PREFIX: Flag =
-    Flag::text("dest-prefix", "", "prefix that replaces --prefix, or else the prefix of the export");
-static DRY_RUN: Flag = Flag::switch("dry-run", "show the differences, and write nothing");
+static DEST_PREFIX: Flag = Flag::text(
+    "dest-prefix",
+    "",
+    "prefix for a directory's files, or the one that replaces --prefix or the export's prefix",
+);
 static LEASES: Flag =
     Flag::text("leases", "keep", "for leased keys: keep the lease, skip the key, or drop the lease")
         .choices(&["keep", "skip", "drop"]);
@@ -44,52 +40,95 @@ static LEASE_TTL: Flag =
     Flag::int("lease-ttl", "seconds for leases that have ended, or whose TTL the file lacks");
 static OVERWRITE: Flag = Flag::switch("overwrite", "replace keys that exist with a different value");
 static PREFIX: Flag = Flag::text("prefix", "", "import only the keys with this prefix");
+static PRUNE: Flag =
+    Flag::switch("prune", "delete the keys under the prefix that the source lacks, except leased ones");
 static SKIP_EXISTING: Flag = Flag::switch("skip-existing", "keep keys that exist with a different value");
 
 pub(super) static IMPORT: Command = Command {
-    usage: "[options] <file>",
+    usage: "[options] <file or directory>",
     long: "Writes the keys of a file from `export`, `get -w json` or `consul kv export`; the file - is standard input. \
-           It checks the whole file first, deletes nothing, and can be run again after an interruption.",
-    example: "  etcdctl import app.jsonl --dry-run\n  etcdctl import app.jsonl --dest-prefix /staging/app/",
+           In a directory, each file is a key, except dot files. The whole source is checked first, and nothing is \
+           deleted without --prune.",
+    example: "  etcdctl import app.jsonl --dest-prefix /staging/app/\n  \
+              etcdctl import ./config --dest-prefix /config/ --overwrite --prune --dry-run",
     group: Some(KEY_VALUE),
-    flags: &[&BASE64, &DEST_PREFIX, &DRY_RUN, &LEASES, &LEASE_TTL, &OVERWRITE, &PREFIX, &SKIP_EXISTING],
-    run: Some(|invocation| Box::pin(run(invocation))),
-    ..Command::new("import", "Writes the keys of an exported file")
+    flags: &[
+        &BASE64,
+        &DEST_PREFIX,
+        &DRY_RUN,
+        &EXIT_CODE,
+        &IF_UNCHANGED_SINCE,
+        &LEASES,
+        &LEASE_TTL,
+        &OVERWRITE,
+        &PREFIX,
+        &PRUNE,
+        &SKIP_EXISTING,
+        &YES,
+    ],
+    run: Some(|invocation| Box::pin(reconcile::with_exit_code(invocation, run))),
+    ..Command::new("import", "Writes the keys of an exported file or a directory")
 };
 
-async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
+async fn run(invocation: &mut Invocation) -> Result<bool, Failure> {
     let [path] = &invocation.matches.args[..] else {
-        return Err(bad_args("import takes one file; - is standard input"));
+        return Err(bad_args("import takes one file or directory; - is standard input"));
     };
     let path = path.clone();
+    let run = Run::new(&invocation.matches)?;
     let mut session = Session::begin_anonymous(invocation)?;
+    reconcile::check_format(&session, "import")?;
     let matches = &invocation.matches;
-    let is_simple = session.style.format == Format::Simple;
-    if !is_simple && session.style.format != Format::Json {
-        return Err(Failure::new(
-            exit::BAD_FEATURE,
-            "import supports only the output formats simple and json",
+    let policy = policy(matches)?;
+    let given = |flag| matches.is_set(flag).then(|| matches.bytes(flag).into());
+    let prefixes = Prefixes { source: given(&PREFIX), destination: given(&DEST_PREFIX) };
+    let prefix = prefixes.destination.clone().or(prefixes.source.clone());
+    let is_directory = input::is_directory(&path);
+    let prune = matches.bool(&PRUNE).then_some(if is_directory { Prune::ExceptDotFiles } else { Prune::All });
+    if prefix.is_none() && (prune.is_some() || matches.is_set(&IF_UNCHANGED_SINCE)) {
+        return Err(bad_args(
+            "--prune and --if-unchanged-since need a prefix; name it with --dest-prefix or --prefix",
         ));
     }
-    let policy = policy(matches)?;
-    let is_dry_run = matches.bool(&DRY_RUN);
-    let given = |flag| matches.is_set(flag).then(|| matches.bytes(flag).into());
-    let prefixes = input::Prefixes { source: given(&PREFIX), destination: given(&DEST_PREFIX) };
-    let (mut spool, contents) = input::load(&path, options(matches, &session)?, &prefixes)?;
+    if let (Some(_), Some(prefix)) = (prune, &prefix) {
+        reconcile::require_separator(prefix, "--prune")?;
+    }
+    let options = options(matches, &session)?;
+    let (source, contents) = match is_directory {
+        true => (load_directory(&path, options, &prefixes)?, Contents::default()),
+        false => input::load(&path, options, &prefixes)?,
+    };
+    if prune.is_some() && contents.is_limited {
+        return Err(Failure::new(
+            exit::INVALID_INPUT,
+            "--prune would delete the keys that `get --limit` left out",
+        ));
+    }
     // Only now, so that in `export | import -` the two prompts do not compete for the terminal.
     let prompt = if input::is_stdin(&path) { Prompt::BesideInput } else { Prompt::BesideOutput };
     session.read_credentials(matches, prompt)?;
 
+    // An interrupted import has itself changed the prefix, so `--if-unchanged-since` would refuse to resume it.
+    let flags = IMPORT.flags.iter().copied().filter(|flag| flag.name != IF_UNCHANGED_SINCE.name);
+    let resume = run.command_line.import(&path, matches, flags);
+    let policy = Policy { has_rounded_leases: contents.has_rounded_leases(), ..policy };
     let client = session.connect_for_batches().await?;
-    let planner = Planner::new(&client, policy, contents.has_rounded_leases());
-    let diff = (is_dry_run && is_simple).then_some(&session.out);
-    let checked =
-        check::check(&planner, &mut spool, is_dry_run, diff).await.map_err(|error| error.after(None))?;
-    if is_dry_run || checked.writes() == 0 {
-        return session.show(&checked);
+    run.reconcile(&session, &client, Goal { source, policy, prefix, prune }, &resume).await
+}
+
+fn load_directory(path: &[u8], options: Options, prefixes: &Prefixes) -> Result<Spool, Failure> {
+    if options.base64.is_some() || prefixes.source.is_some() {
+        return Err(bad_args(
+            "--base64 and --prefix do not apply to a directory; name its prefix with --dest-prefix",
+        ));
     }
-    let batches = Batches::new(&mut spool).map_err(|error| error.after(None))?;
-    session.show(&write::write(&planner, batches, &checked).await?)
+    let Some(prefix) = &prefixes.destination else {
+        return Err(bad_args("a directory needs --dest-prefix, such as /config/"));
+    };
+    if !prefix.is_empty() {
+        reconcile::require_separator(prefix, "a directory")?;
+    }
+    input::load_directory(path, prefix, options.max_value_bytes)
 }
 
 fn options(matches: &Matches, session: &Session) -> Result<Options, Failure> {
@@ -122,5 +161,5 @@ fn policy(matches: &Matches) -> Result<Policy, Failure> {
     {
         return Err(bad_args("--lease-ttl needs a positive number of seconds, and --leases=keep"));
     }
-    Ok(Policy { existing, leases, fallback_ttl_s })
+    Ok(Policy { existing, leases, fallback_ttl_s, has_rounded_leases: false })
 }

@@ -1,13 +1,15 @@
-//! The times that `--to-time` takes. Other spellings are refused, because a wrong guess would restore the
+//! The times that `--to-time`, `--at` and `--since` take. Other spellings are refused, because a wrong guess would restore the
 //! wrong state.
 
+use crate::{args::Flag, exit, failure::Failure};
 use jiff::{
     Span, Timestamp, ZonedDateTime,
     civil::{Date, Time},
+    tz::TimeZone,
 };
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum TimeError {
+enum TimeError {
     #[error(
         "expected a time such as 2030-01-31T09:14:00Z, 2030-01-31T10:14+01:00 or \"10m ago\", or a local time \
          such as \"2030-01-31 09:14\", \"yesterday 17:00\" or 09:14"
@@ -21,8 +23,25 @@ pub(super) enum TimeError {
     LaterToday,
 }
 
+/// Parses `text`, the value of `flag`. The time must not be in the future.
+pub(crate) fn parse_flag(flag: &Flag, text: &str) -> Result<Timestamp, Failure> {
+    let now = ZonedDateTime::now();
+    let problem = match parse(text, &now) {
+        // The minute allows for clocks that differ.
+        Ok(time) if time.as_second() <= now.timestamp().as_second() + 60 => return Ok(time),
+        Ok(time) => format!("{time} is in the future; check the time zone"),
+        Err(error) => error.to_string(),
+    };
+    Err(Failure::new(exit::ERROR, format!("--{} {text:?}: {problem}", flag.name)))
+}
+
+/// Formats `time` in `zone`, to the second, in a form that [`parse_flag`] reads.
+pub(crate) fn format(time: Timestamp, zone: &TimeZone) -> String {
+    time.to_zoned_datetime(zone.clone()).strftime("%Y-%m-%dT%H:%M:%S%:z").to_string()
+}
+
 /// Parses `text`. A time without an offset is in the zone of `now`.
-pub(super) fn parse(text: &str, now: &ZonedDateTime) -> Result<Timestamp, TimeError> {
+fn parse(text: &str, now: &ZonedDateTime) -> Result<Timestamp, TimeError> {
     let text = text.trim();
     match text.parse().ok().or_else(|| unix(text)).or_else(|| relative(text, now)) {
         Some(time) => Ok(time),
@@ -60,7 +79,6 @@ fn local(text: &str, now: &ZonedDateTime) -> Result<Timestamp, TimeError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use jiff::tz::TimeZone;
 
     /// 12:00 in central Europe.
     fn parsed(text: &str) -> Result<String, TimeError> {

@@ -1,7 +1,7 @@
 //! Groups records into transactions that the cluster accepts.
 
-use super::{super::paging::is_too_large, error::ImportError};
-use crate::transfer::{InputError, Record, Spool};
+use super::{super::paging::is_too_large, error::ReconcileError};
+use crate::transfer::{InputError, Record};
 use oxetcd_client::ErrorKind;
 use std::collections::VecDeque;
 
@@ -10,34 +10,26 @@ const MAX_KEYS: usize = 128;
 /// Well below the default of `--max-request-bytes`.
 const MAX_BYTES: usize = 512 << 10;
 
-/// The records of a spool, in batches. The API does not tell a cluster's limits, so a refused batch is
+/// Records, or steps of a plan, in batches. The API does not tell a cluster's limits, so a refused batch is
 /// retried smaller.
-pub(super) struct Batches<'a> {
-    records: Box<dyn Iterator<Item = Result<Record, InputError>> + 'a>,
-    pending: VecDeque<Record>,
+pub(super) struct Batches<'a, T> {
+    records: Box<dyn Iterator<Item = Result<T, InputError>> + 'a>,
+    pending: VecDeque<T>,
     /// Shrinks when the cluster rejects a batch, and grows back slowly, up to `max_keys`.
     keys: usize,
     max_keys: usize,
-    pub(super) total: u64,
 }
 
-impl<'a> Batches<'a> {
-    pub(super) fn new(spool: &'a mut Spool) -> Result<Self, ImportError> {
-        let total = spool.count();
-        Ok(Batches {
-            records: Box::new(spool.records()?),
-            pending: VecDeque::new(),
-            keys: MAX_KEYS,
-            max_keys: MAX_KEYS,
-            total,
-        })
+impl<'a, T: AsRef<Record>> Batches<'a, T> {
+    pub(super) fn new(records: impl Iterator<Item = Result<T, InputError>> + 'a) -> Self {
+        Batches { records: Box::new(records), pending: VecDeque::new(), keys: MAX_KEYS, max_keys: MAX_KEYS }
     }
 
     /// Runs `work` on the next batch, and returns that with the result; `None` after the last.
-    pub(super) async fn next<T>(
+    pub(super) async fn next<R>(
         &mut self,
-        mut work: impl AsyncFnMut(&[Record]) -> Result<T, ImportError>,
-    ) -> Result<Option<(Vec<Record>, T)>, ImportError> {
+        mut work: impl AsyncFnMut(&[T]) -> Result<R, ReconcileError>,
+    ) -> Result<Option<(Vec<T>, R)>, ReconcileError> {
         loop {
             let batch = self.take()?;
             if batch.is_empty() {
@@ -49,7 +41,7 @@ impl<'a> Batches<'a> {
                     return Ok(Some((batch, done)));
                 }
                 // Halving also finds the key for which the user lacks permission.
-                Err(ImportError::Cluster(error))
+                Err(ReconcileError::Cluster(error))
                     if is_too_large(&error) || error.kind() == Some(ErrorKind::PermissionDenied) =>
                 {
                     error
@@ -57,7 +49,7 @@ impl<'a> Batches<'a> {
                 Err(error) => return Err(error),
             };
             if let [record] = &batch[..] {
-                return Err(ImportError::refused(record, source));
+                return Err(ReconcileError::refused(record.as_ref(), source));
             }
             self.keys = batch.len() / 2;
             if source.kind() == Some(ErrorKind::TooManyOperations) {
@@ -69,7 +61,7 @@ impl<'a> Batches<'a> {
         }
     }
 
-    fn take(&mut self) -> Result<Vec<Record>, InputError> {
+    fn take(&mut self) -> Result<Vec<T>, InputError> {
         let mut batch = Vec::new();
         let mut bytes = 0;
         while batch.len() < self.keys {
@@ -79,7 +71,7 @@ impl<'a> Batches<'a> {
                 break;
             };
             // A transaction holds each key twice.
-            bytes += record.size() + record.key.len();
+            bytes += record.as_ref().size() + record.as_ref().key.len();
             if bytes > MAX_BYTES && !batch.is_empty() {
                 self.pending.push_front(record);
                 break;

@@ -1,0 +1,188 @@
+//! Translates between times and revisions, by asking the members' route `/timeline`.
+//!
+//! Each member has its own samples, with gaps where it was down. So a question goes to one endpoint after the
+//! other, until it is answered.
+
+use super::failed;
+use crate::{args::Failure, ctl::Session, time};
+use bytes::Bytes;
+use http::{Request, StatusCode, header::AUTHORIZATION};
+use jiff::{Timestamp, tz::TimeZone};
+use oxetcd_client::{
+    Client,
+    internal::{Endpoint, http_exchange},
+};
+use serde::Deserialize;
+
+/// The most revisions that a member accepts in one request.
+const MAX_REVISIONS: usize = 500;
+/// Clocks that differ by no more than this count as equal.
+const MAX_SKEW_MS: i64 = 1000;
+
+#[derive(Debug, thiserror::Error)]
+enum TimelineError {
+    #[error("{0} keeps no times of revisions; official etcd, proxies and older releases do not")]
+    Unsupported(String),
+    #[error("cannot get times from {0}: {1}")]
+    Failed(String, String),
+}
+
+#[derive(Deserialize)]
+struct Answer {
+    now_ms: i64,
+    at: Option<RevisionAt>,
+    times_ms: Vec<Option<i64>>,
+}
+
+/// What a member knows of the revision at some time.
+#[derive(Clone, Copy, Default, Deserialize)]
+pub(super) struct RevisionAt {
+    /// The revision at that time, or at most two seconds before it.
+    pub(super) revision: Option<i64>,
+    /// Bounds on the revision at exactly that time.
+    pub(super) earliest: Option<i64>,
+    latest: Option<i64>,
+    /// How far the member's clock is ahead of this machine's, if that is why `revision` is unknown.
+    #[serde(skip)]
+    skew_ms: Option<i64>,
+}
+
+pub(super) struct Timeline<'a> {
+    session: &'a Session,
+    token: Option<String>,
+    /// The endpoints that have not failed.
+    endpoints: Vec<String>,
+}
+
+impl<'a> Timeline<'a> {
+    /// Uses the login of `client`.
+    pub(super) fn new(session: &'a Session, client: &Client) -> Self {
+        Timeline { session, token: client.token(), endpoints: session.endpoints().to_vec() }
+    }
+
+    /// The revision at `time`, which is also announced on standard error.
+    pub(super) async fn revision_at(&mut self, time: Timestamp) -> Result<i64, Failure> {
+        let at = self.bounds_at(time).await?;
+        let when = describe(time);
+        let Some(revision) = at.revision else {
+            let cause = match at {
+                RevisionAt { skew_ms: Some(skew_ms), .. } => {
+                    format!("this machine's clock and the member's differ by {} s", skew_ms.abs() / 1000)
+                }
+                RevisionAt { earliest: Some(earliest), latest: Some(latest), .. } => {
+                    format!("the member was down or cut off, and knows only that it was from {earliest} to {latest}")
+                }
+                RevisionAt { earliest: Some(_), .. } => "the member has no sample that new".to_owned(),
+                _ => "the member's times begin later, after its first startup, a compaction or a jump of its clock"
+                    .to_owned(),
+            };
+            return Err(failed(format!(
+                "the revision at {when} is unknown: {cause}. Name a revision instead"
+            )));
+        };
+        errln!("Using revision {revision}, the state at {when}.");
+        if let Some(latest) = at.latest.filter(|latest| *latest > revision) {
+            errln!(
+                "The later revisions up to {latest} were written too close to that time to be placed before it."
+            );
+        }
+        Ok(revision)
+    }
+
+    /// The best answer of any endpoint about the revision at `time`.
+    pub(super) async fn bounds_at(&mut self, time: Timestamp) -> Result<RevisionAt, Failure> {
+        let mut best: Result<RevisionAt, Failure> = Err(failed("there are no endpoints"));
+        for endpoint in self.endpoints.clone() {
+            match (self.ask_at(&endpoint, time.as_millisecond()).await, &best) {
+                (Ok(at), _) if at.revision.is_some() => return Ok(at),
+                (Ok(at), Ok(known)) if at.earliest <= known.earliest => {}
+                (Ok(at), _) => best = Ok(at),
+                (Err(_), Ok(_)) => {}
+                (Err(error), Err(_)) => best = Err(failed(format!("{error}. Name a revision instead"))),
+            }
+        }
+        best
+    }
+
+    /// If the two clocks differ, either may be the wrong one, so the answer must hold for both.
+    async fn ask_at(&mut self, endpoint: &str, time_ms: i64) -> Result<RevisionAt, TimelineError> {
+        let sent_ms = Timestamp::now().as_millisecond();
+        let answer = self.ask(endpoint, &format!("at={time_ms}")).await?;
+        let at = answer.at.unwrap_or_default();
+        let skew_ms = answer.now_ms - answer.now_ms.min(Timestamp::now().as_millisecond()).max(sent_ms);
+        if skew_ms.abs() <= MAX_SKEW_MS {
+            return Ok(at);
+        }
+        let other = self.ask(endpoint, &format!("at={}", time_ms + skew_ms)).await?.at.unwrap_or_default();
+        Ok(RevisionAt {
+            revision: at.revision.filter(|_| at.revision == other.revision),
+            earliest: at.earliest.min(other.earliest),
+            latest: at.latest.zip(other.latest).map(|(one, other)| one.max(other)),
+            skew_ms: (at.revision != other.revision).then_some(skew_ms),
+        })
+    }
+
+    /// The times of `revisions` in Unix milliseconds, where they are known. Warns once if no endpoint answers.
+    pub(super) async fn times_of(&mut self, revisions: &[i64]) -> Vec<Option<i64>> {
+        let mut times_ms = vec![None; revisions.len()];
+        for (revisions, times_ms) in revisions.chunks(MAX_REVISIONS).zip(times_ms.chunks_mut(MAX_REVISIONS)) {
+            let list = revisions.iter().map(i64::to_string).collect::<Vec<_>>().join(",");
+            let mut index = 0;
+            while index < self.endpoints.len() && times_ms.contains(&None) {
+                match self.ask(&self.endpoints[index].clone(), &format!("revisions={list}")).await {
+                    Ok(answer) => {
+                        for (known, told) in times_ms.iter_mut().zip(answer.times_ms) {
+                            *known = known.or(told);
+                        }
+                        index += 1;
+                    }
+                    Err(error) => {
+                        self.endpoints.remove(index);
+                        if self.endpoints.is_empty() {
+                            errln!("Warning: {error}");
+                        }
+                    }
+                }
+            }
+        }
+        times_ms
+    }
+
+    async fn ask(&mut self, endpoint: &str, query: &str) -> Result<Answer, TimelineError> {
+        let failed = |cause: String| TimelineError::Failed(endpoint.to_owned(), cause);
+        let mut response = self.send(endpoint, query).await.map_err(failed)?;
+        // The token can expire during a long listing.
+        if response.status() == StatusCode::UNAUTHORIZED
+            && let Ok(client) = self.session.connect().await
+        {
+            self.token = client.token();
+            response = self.send(endpoint, query).await.map_err(failed)?;
+        }
+        match response.status() {
+            StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN | StatusCode::SERVICE_UNAVAILABLE => {
+                Err(failed(format!("{:.200}", String::from_utf8_lossy(response.body()).trim())))
+            }
+            _ => serde_json::from_slice(response.body())
+                .map_err(|_| TimelineError::Unsupported(endpoint.to_owned())),
+        }
+    }
+
+    async fn send(&self, endpoint: &str, query: &str) -> Result<http::Response<Bytes>, String> {
+        let mut request = Request::get(format!("/timeline?{query}"));
+        if let Some(token) = &self.token {
+            request = request.header(AUTHORIZATION, token);
+        }
+        let request = request.body(Bytes::new()).map_err(|error| error.to_string())?;
+        let endpoint = Endpoint::parse(endpoint.trim());
+        let exchange = http_exchange(&endpoint, self.session.config().tls.as_ref(), request);
+        let response = tokio::time::timeout_at(self.session.deadline(), exchange).await;
+        response.map_err(|_| "timed out".to_owned())?.map_err(|error| error.to_string())
+    }
+}
+
+/// `time` in the local zone, with the zone's name.
+pub(super) fn describe(time: Timestamp) -> String {
+    let zone = TimeZone::system();
+    let name = zone.iana_name().map(|name| format!(" ({name})")).unwrap_or_default();
+    format!("{}{name}", time::format(time, &zone))
+}
