@@ -4,12 +4,8 @@
 //! cause is added to the command's last message, and shown while the command waits.
 
 use crate::window::Window;
-use oxetcd_client::{
-    Client, Config, Error,
-    internal::{DialCause, DialFailure},
-};
+use oxetcd_client::{Client, Config, Error, internal::DialFailure};
 use oxetcd_gotext::hint;
-use oxetcd_tls::Rejection;
 use std::{
     collections::BTreeMap,
     io,
@@ -86,23 +82,11 @@ pub(crate) fn dial_failures() -> Vec<DialFailure> {
 
 /// The members that cannot be reached, each with the cause.
 pub(crate) fn failures() -> Option<String> {
-    let causes: Vec<String> = dial_failures().iter().map(describe).collect();
+    let causes: Vec<String> = dial_failures().iter().map(DialFailure::with_remedy).collect();
     (!causes.is_empty()).then(|| causes.join("; "))
 }
 
 /// Whether some endpoints cannot be reached, and others have no connection error.
 pub(crate) fn are_only_some_unreachable() -> bool {
     clients().values().any(|client| (1..client.endpoints().len()).contains(&client.dial_failures().len()))
-}
-
-/// Formats one member's connection error, with the usual remedy.
-pub(crate) fn describe(failure: &DialFailure) -> String {
-    let remedy = match failure.cause {
-        Some(DialCause::Tls(Rejection::CertificateRequired)) => "give --cert and --key",
-        Some(DialCause::Tls(Rejection::UnknownAuthority)) => "give its authority with --cacert",
-        Some(DialCause::Tls(Rejection::NotTls)) => "the server may speak http://",
-        Some(DialCause::NotHttp2) => "the server may speak https://",
-        _ => return failure.message.clone(),
-    };
-    format!("{} ({remedy})", failure.message)
 }

@@ -2,7 +2,7 @@
 //! tools.
 
 use crate::remedy;
-use oxetcd_gotext::hint;
+use oxetcd_gotext::{hint, words::one_line};
 use std::{
     fmt::Display,
     io::{self, IsTerminal as _},
@@ -12,27 +12,20 @@ use std::{
 /// A shorter wait needs no explanation.
 const QUIET_TIME: Duration = Duration::from_secs(1);
 
-/// Says that the command waits for `what`.
-pub(crate) fn announce(what: impl Display) {
-    if hint::is_enabled() {
-        errln!("Waiting for {what}");
-    }
-}
-
-/// [`announce`] on the line of a progress bar, which is then redrawn below.
+/// Says that the command waits for `what`, on the line of a progress bar, which is then redrawn below.
 pub(crate) fn announce_over_bar(what: impl Display) {
     if hint::is_enabled() {
         crate::stdio::write_over_bar(&format!("Waiting for {what}"));
     }
 }
 
-/// Runs `work`, and [announces](announce) `what` it waits for unless it ends soon.
+/// Runs `work`, and says `what` it waits for unless it ends soon.
 pub(crate) async fn explain<T>(what: &str, work: impl Future<Output = T>) -> T {
     let mut work = std::pin::pin!(work);
     if let Ok(result) = tokio::time::timeout(QUIET_TIME, &mut work).await {
         return result;
     }
-    announce(what);
+    hint::waiting_for(one_line(what.as_bytes()));
     work.await
 }
 

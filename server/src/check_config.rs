@@ -15,6 +15,7 @@ use crate::{
 };
 use oxetcd_config::{ClusterState, Config, Exit, Locate, UNKNOWN_KEY};
 use oxetcd_datadir::{EngineDir, EngineOptions};
+use oxetcd_diagnosis::{Findings, Severity};
 use oxetcd_logging::{Level, Notice, Output};
 use oxetcd_node::{
     DataCheck, DataError, FatalError, check_archive, check_auth_tokens, check_data, check_datastore,
@@ -41,22 +42,24 @@ Usage:
     has unknown keys. It tries the data of a stopped member; for a running one, see `etcd check-move`.
 ";
 
+// The names of the checks.
+/// A critical finding of this check prevents startup.
+pub(crate) const SETTINGS: &str = "settings";
+/// Keys that fail the check, although a member ignores them at startup.
+pub(crate) const UNKNOWN_KEYS: &str = "unknown-keys";
+/// Callers that a running member would refuse with these settings, although etcd admits them.
+pub(crate) const ACCESS: &str = "access";
+/// Missing permissions with which a member may still start.
+const PERMISSIONS: &str = "permissions";
+/// An unusable store of the archive, which does not prevent startup either.
+const ARCHIVE: &str = "archive";
+
 /// The results of the checks.
 #[derive(Default)]
-pub(crate) struct Findings {
-    pub(crate) errors: Vec<String>,
-    pub(crate) warnings: Vec<String>,
-    /// Problems that fail the check, although a member ignores them at startup.
-    pub(crate) unknown_keys: Vec<String>,
-    /// Missing permissions with which a member may still start.
-    pub(crate) denied: Vec<String>,
-    /// Callers that a running member would refuse with these settings, although etcd admits them.
-    pub(crate) refusals: Vec<&'static str>,
-    /// Whether one of the errors concerns the archive's store, which does not prevent startup either.
-    cannot_archive: bool,
+pub(crate) struct SettingsCheck {
+    pub(crate) findings: Findings,
     /// The reason why the member may fail to start although its settings are valid.
     doubt: Option<&'static str>,
-    is_takeover: bool,
 }
 
 /// Checks the configuration given by `args` (those after `check-config`) and the environment.
@@ -65,15 +68,14 @@ pub fn run(args: &[String], env: &[(String, String)]) -> Exit {
         return Exit { code: 0, stdout: USAGE.to_owned(), ..Exit::default() };
     }
     let (offline, args): (Vec<_>, Vec<_>) = args.iter().cloned().partition(|arg| arg == "--offline");
-    let (config, mut findings) =
-        match Findings::of_settings(&command_line(&args), env, None, offline.is_empty()) {
-            Ok(checked) => checked,
-            Err(exit) => return exit,
-        };
+    let (config, mut check) = match SettingsCheck::run(&command_line(&args), env, None, offline.is_empty()) {
+        Ok(checked) => checked,
+        Err(exit) => return exit,
+    };
     if let Some(config) = config.filter(|config| config.datastore.endpoint.is_none()) {
-        findings.try_data(&config, offline.is_empty());
+        check.try_data(&config, offline.is_empty());
     }
-    findings.report()
+    check.report()
 }
 
 pub(crate) fn asks_for_help(args: &[String]) -> bool {
@@ -126,50 +128,55 @@ fn words(notice: &Notice) -> String {
     text
 }
 
-impl Findings {
+impl SettingsCheck {
     /// Checks all but the member's data. Also returns the configuration, if it parses. Fails on a malformed
     /// command line.
-    pub(crate) fn of_settings(
+    pub(crate) fn run(
         command: &[String],
         env: &[(String, String)],
         locate: Option<Locate<'_>>,
         is_online: bool,
     ) -> Result<(Option<Config>, Self), Exit> {
-        let mut findings = Findings::default();
+        let mut check = SettingsCheck::default();
         let mut notices = Vec::new();
         let parsed = Config::parse(command, env, &mut notices, locate);
         match &parsed {
             Ok(config) => {
-                findings.look(config);
-                findings.refusals = refusals(config);
-                findings.try_archive(config, is_online);
+                check.look(config);
+                for refusal in refusals(config) {
+                    check.findings.add(Severity::Ok, ACCESS, refusal);
+                }
+                check.try_archive(config, is_online);
                 let checked = check_datastore(config, is_online);
-                findings.warnings.extend(checked.iter().flatten().map(ToString::to_string));
-                findings.note(checked.map(drop));
+                check.warn(checked.iter().flatten());
+                check.note(checked.map(drop));
             }
             Err(error) => match error.usage_exit() {
                 Some(exit) => return Err(exit),
-                None => findings.errors.push(error.to_string()),
+                None => check.refuse(error),
             },
         }
         for notice in notices.iter().filter(|notice| notice.level >= Level::Warn) {
             let problem =
                 notice.fields.iter().find(|(name, _)| *name == "problem").map(|(_, problem)| problem);
             match problem.and_then(|problem| problem.as_str()).filter(|_| notice.message == UNKNOWN_KEY) {
-                Some(problem) => findings.unknown_keys.push(problem.to_owned()),
-                None => findings.warnings.push(words(notice)),
+                Some(problem) => _ = check.findings.add(Severity::Critical, UNKNOWN_KEYS, problem),
+                None => check.warn([words(notice)]),
             }
         }
-        Ok((parsed.ok(), findings))
+        Ok((parsed.ok(), check))
     }
 
     fn try_data(&mut self, config: &Config, is_online: bool) {
         let checked = check_data(config, is_online, |id, members| {
-            self.warnings.extend(self_check::membership::warnings(config, id, members));
+            self.warn(self_check::membership::warnings(config, id, members));
         });
         match checked {
             Ok(DataCheck::NoTakeover) => {}
-            Ok(DataCheck::Takeover) => self.is_takeover = true,
+            Ok(DataCheck::Takeover) => {
+                let note = "etcd wrote these data last; `etcd check-move` also checks their cluster";
+                self.findings.add(Severity::Ok, "takeover", note);
+            }
             Ok(DataCheck::UntriedTakeover) => {
                 self.doubt = Some("only `etcd check-move` can try these data of etcd")
             }
@@ -178,26 +185,24 @@ impl Findings {
                     "the data are in use and were not tried; before a move from etcd, run `etcd check-move`",
                 );
             }
-            Err(refusal @ FatalError::Data(DataError::NotTakenOver(_))) => {
-                self.errors.push(refusal.to_string())
-            }
+            Err(refusal @ FatalError::Data(DataError::NotTakenOver(_))) => self.refuse(refusal),
             // A check in a systemd unit must not prevent startup: the member itself decides what to do about
             // damaged data, and with autopilot it replaces the data.
             Err(error) if !is_online || config.autopilot.is_some() => {
-                self.warnings.push(error.to_string());
+                self.warn([error]);
                 self.doubt = Some("the member would refuse the data at startup");
             }
-            Err(error) => self.errors.push(error.to_string()),
+            Err(error) => self.refuse(error),
         }
     }
 
     fn look(&mut self, config: &Config) {
         self.note(oxetcd_datadir::validate_engine(&config.member.backend));
         self.note(check_tls(config));
-        self.warnings.extend(self_check::certificates::warnings(config));
+        self.warn(self_check::certificates::warnings(config));
         self.note(check_listeners(config));
         self.try_root_password(config);
-        let checked = check_unnamed_dir(config, |warning| self.warnings.push(warning));
+        let checked = check_unnamed_dir(config, |warning| self.warn([warning]));
         self.note(checked);
         if let Some(path) = &config.observe.audit_log {
             self.note(check_file("--audit-log", path));
@@ -210,7 +215,7 @@ impl Findings {
                 None => check_file("--log-outputs", path),
             });
         }
-        self.errors.extend(check_auth_tokens(config).err().map(|error| format!("--auth-token: {error}")));
+        self.note(check_auth_tokens(config).map(drop).map_err(|error| format!("--auth-token: {error}")));
         if config.datastore.endpoint.is_none() {
             self.note(check_dir("--data-dir", &config.member.data_dir));
         }
@@ -236,12 +241,11 @@ impl Findings {
             || config.datastore.endpoint.is_some()
             || config.autopilot.is_some()
             || matches!(config.cluster.state, ClusterState::Existing);
-        match read_root_password(config, |text| self.warnings.push(text.to_owned())) {
+        match read_root_password(config, |text| self.warn([text])) {
             Ok(Some(RootPassword::Malformed(error))) if may_have_users => {
-                self.warnings
-                    .push(format!("{error}; startup fails unless authentication is already enabled"));
+                self.warn([format!("{error}; startup fails unless authentication is already enabled")]);
             }
-            Ok(Some(RootPassword::Malformed(error))) | Err(error) => self.errors.push(error.to_string()),
+            Ok(Some(RootPassword::Malformed(error))) | Err(error) => self.refuse(error),
             Ok(_) => {}
         }
     }
@@ -250,9 +254,9 @@ impl Findings {
         for denied in permissions::denied(config, is_in_place) {
             // Autopilot may set the data aside, and start without them.
             if denied.prevents_start && config.autopilot.is_none() {
-                self.errors.push(denied.message);
+                self.refuse(denied.message);
             } else {
-                self.denied.push(denied.message);
+                self.findings.add(Severity::Warning, PERMISSIONS, denied.message);
                 self.doubt = Some("the member may fail for lack of permissions");
             }
         }
@@ -261,51 +265,54 @@ impl Findings {
     fn try_archive(&mut self, config: &Config, is_online: bool) {
         let checked = check_archive(config);
         if checked.is_ok() && is_online {
-            let probed = probe_archive(config);
-            self.cannot_archive = probed.is_err();
-            self.warnings.extend(probed.iter().flatten().cloned());
-            self.note(probed.map(drop));
+            match probe_archive(config) {
+                Ok(warnings) => self.warn(warnings),
+                Err(error) => _ = self.findings.add(Severity::Critical, ARCHIVE, error.to_string()),
+            }
         }
         self.note(checked);
     }
 
-    fn note(&mut self, found: Result<(), impl Display>) {
-        self.errors.extend(found.err().map(|error| error.to_string()));
+    fn note(&mut self, checked: Result<(), impl Display>) {
+        if let Err(error) = checked {
+            self.refuse(error);
+        }
+    }
+
+    fn refuse(&mut self, error: impl Display) {
+        self.findings.add(Severity::Critical, SETTINGS, error.to_string());
+    }
+
+    fn warn(&mut self, warnings: impl IntoIterator<Item: Display>) {
+        for warning in warnings {
+            self.findings.add(Severity::Warning, SETTINGS, warning.to_string());
+        }
     }
 
     fn report(self) -> Exit {
         let mut stdout = String::new();
-        let lines = self.errors.iter().chain(&self.unknown_keys).map(|text| ("error", text));
-        for (kind, text) in
-            lines.chain(self.denied.iter().chain(&self.warnings).map(|text| ("warning", text)))
-        {
-            let _ = writeln!(stdout, "{kind}: {text}");
+        for found in self.findings.iter() {
+            let kind = match found.severity {
+                Severity::Critical => "error",
+                Severity::Warning | Severity::Unknown => "warning",
+                Severity::Ok => "note",
+            };
+            let _ = writeln!(stdout, "{kind}: {}", found.summary);
         }
-        for refusal in &self.refusals {
-            let _ = writeln!(stdout, "note: {refusal}");
-        }
-        if self.is_takeover {
-            stdout
-                .push_str("note: etcd wrote these data last; `etcd check-move` also checks their cluster\n");
-        }
-        let _ = match self.doubt {
-            _ if self.errors.len() > usize::from(self.cannot_archive) => {
-                writeln!(stdout, "a member cannot start with this configuration")
-            }
-            Some(doubt) => writeln!(stdout, "the settings allow startup, but {doubt}"),
-            None if self.cannot_archive => {
-                writeln!(stdout, "a member can start, but could not upload to its archive")
-            }
-            None if !self.unknown_keys.is_empty() => {
-                writeln!(stdout, "a member can start, but would ignore the unknown keys")
-            }
-            None if self.warnings.is_empty() => {
-                writeln!(stdout, "a member can start with this configuration")
-            }
-            None => writeln!(stdout, "a member can start with this configuration; see the warnings"),
+        let fails = |check| {
+            self.findings.iter().any(|found| (found.severity, found.check) == (Severity::Critical, check))
         };
-        let has_passed = self.errors.is_empty() && self.unknown_keys.is_empty();
-        Exit { code: u8::from(!has_passed), stdout, ..Exit::default() }
+        let status = self.findings.status();
+        let verdict = match self.doubt {
+            _ if fails(SETTINGS) => "a member cannot start with this configuration",
+            Some(doubt) => &format!("the settings allow startup, but {doubt}"),
+            None if fails(ARCHIVE) => "a member can start, but could not upload to its archive",
+            None if fails(UNKNOWN_KEYS) => "a member can start, but would ignore the unknown keys",
+            None if status == Severity::Ok => "a member can start with this configuration",
+            None => "a member can start with this configuration; see the warnings",
+        };
+        let _ = writeln!(stdout, "{verdict}");
+        Exit { code: u8::from(status == Severity::Critical), stdout, ..Exit::default() }
     }
 }
 

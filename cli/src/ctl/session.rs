@@ -13,7 +13,6 @@ use crate::{
     hide, log,
     print::{Answer, Format, Output, Style, show},
 };
-use oxetcd_client::internal::Endpoint;
 use oxetcd_client::{Client, Config, Credentials, FileTls, TlsConnector, TlsError, TlsOptions};
 use std::{ffi::OsStr, os::unix::ffi::OsStrExt as _, process::Stdio, sync::Arc, time::Duration};
 use tokio::time::Instant;
@@ -285,7 +284,7 @@ impl Session {
         let mut urls = Vec::new();
         for member in list.members {
             let (exposing, safe): (Vec<_>, Vec<_>) =
-                member.client_ur_ls.into_iter().partition(|url| self.would_expose_credentials(url));
+                member.client_ur_ls.into_iter().partition(|url| self.config.would_expose_credentials(url));
             // Leaving the member out would pass for a result about the whole cluster.
             if let Some(url) = exposing.first().filter(|_| safe.is_empty()) {
                 let message = format!(
@@ -298,15 +297,6 @@ impl Session {
             urls.extend(safe);
         }
         Ok(urls)
-    }
-
-    /// Whether there are credentials, the user has chosen TLS, and `url`, which a member advertises, lacks it.
-    pub(crate) fn would_expose_credentials(&self, url: &str) -> bool {
-        let kept =
-            || Endpoint::keep_encryption(&self.endpoints, vec![url.to_owned()], self.config.tls.is_some());
-        self.config.credentials.is_some()
-            && !self.endpoints.iter().any(|given| given == url)
-            && kept().is_empty()
     }
 }
 

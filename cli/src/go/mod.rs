@@ -4,9 +4,8 @@
 //! exact error messages.
 
 pub mod scan;
-pub mod size;
 
-pub use oxetcd_gotext::{duration, number, quote};
+pub use oxetcd_gotext::{duration, number, quote, words};
 
 /// Formats the client's dial error, which contains the address, as Go does.
 pub fn dial_error(error: &std::io::Error) -> String {

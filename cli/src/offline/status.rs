@@ -4,7 +4,7 @@ use super::{failed, stat, style, wait};
 use crate::{
     args::{Command, Failure, Invocation},
     exit,
-    go::size::human_bytes,
+    go::words::human_bytes,
     print::{Answer, Format, Json, Page, Table, Unsupported, line, show},
 };
 use oxetcd_datadir::{DatadirError, FileStatus, verify_checksum};

@@ -1,7 +1,7 @@
 //! Health, status and hash of endpoints.
 
 use super::{Answer, Json, Page, Table, ToJson, Unsupported, line};
-use crate::go::{quote::quote, size::human_bytes};
+use crate::go::{quote::quote, words::human_bytes};
 use oxetcd_api::etcdserverpb::{HashKvResponse, StatusResponse};
 
 /// The health of a member.

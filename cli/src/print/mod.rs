@@ -16,7 +16,6 @@ mod output;
 mod table;
 #[cfg(test)]
 mod tests;
-mod words;
 
 pub use auth::{PasswordChanged, RoleNamed, RoleRevoked, RoleShown, UserNamed, UserRole, UserShown};
 pub(crate) use decoded::Decoder;
@@ -27,8 +26,8 @@ pub(crate) use kv::padded_hex;
 pub use lease::{LeaseRevoked, TimeToLive};
 pub use member::{DowngradeDone, LeaderMoved, MemberAction, MemberChanged};
 pub use output::{Output, Page};
+pub(crate) use oxetcd_gotext::words::{counted, one_line};
 pub use table::Table;
-pub(crate) use words::{counted, one_line};
 
 use crate::{exit, failure::Failure};
 

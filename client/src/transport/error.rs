@@ -43,6 +43,23 @@ pub struct DialFailure {
 }
 
 impl DialFailure {
+    /// The message with the usual remedy, in terms of the flags of `etcdctl` and `etcd check-move`.
+    pub fn with_remedy(&self) -> String {
+        let remedy = match self.cause {
+            #[cfg(feature = "tls")]
+            Some(DialCause::Tls(oxetcd_tls::Rejection::CertificateRequired)) => "give --cert and --key",
+            #[cfg(feature = "tls")]
+            Some(DialCause::Tls(oxetcd_tls::Rejection::UnknownAuthority)) => {
+                "give its authority with --cacert"
+            }
+            #[cfg(feature = "tls")]
+            Some(DialCause::Tls(oxetcd_tls::Rejection::NotTls)) => "the server may speak http://",
+            Some(DialCause::NotHttp2) => "the server may speak https://",
+            _ => return self.message.clone(),
+        };
+        format!("{} ({remedy})", self.message)
+    }
+
     /// The message as etcd's client logs it.
     pub(crate) fn for_log(&self) -> String {
         format!("{}{}", if self.is_tcp { "dial tcp " } else { "" }, self.message)

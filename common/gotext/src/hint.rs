@@ -2,7 +2,8 @@
 
 use std::{
     env,
-    io::{self, IsTerminal as _},
+    fmt::Display,
+    io::{self, IsTerminal as _, Write as _},
     sync::atomic::{AtomicBool, Ordering},
 };
 
@@ -28,6 +29,13 @@ pub fn enable_on_terminal() {
 /// Whether a person reads standard error.
 pub fn is_enabled() -> bool {
     IS_ENABLED.load(Ordering::Relaxed)
+}
+
+/// Tells a person that the program waits for `what`, which must hold no stored text.
+pub fn waiting_for(what: impl Display) {
+    if is_enabled() {
+        let _ = writeln!(io::stderr(), "Waiting for {what}");
+    }
 }
 
 /// The name that `typed` most likely stands for: one with a few other letters, or the shortest that contains

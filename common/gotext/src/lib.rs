@@ -20,3 +20,4 @@ pub mod text;
 pub mod url;
 pub mod utf8;
 pub mod version;
+pub mod words;

@@ -4,6 +4,7 @@
 //! booleans.
 
 use crate::tree::Tree;
+use oxetcd_gotext::words::needs_escape;
 use std::fmt::Write as _;
 
 /// Parsers look ahead 1024 characters for a key's colon; a longer key needs a `?`.
@@ -18,11 +19,6 @@ const KEYWORDS: [&str; 16] = [
 /// reorder text.
 pub fn is_printable(text: &str) -> bool {
     text.chars().all(|c| matches!(c, '\t' | '\n') || !needs_escape(c))
-}
-
-fn needs_escape(c: char) -> bool {
-    c.is_control()
-        || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}')
 }
 
 pub(crate) fn document(tree: &Tree) -> String {

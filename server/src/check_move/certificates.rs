@@ -3,11 +3,9 @@
 //! Connections outlive their certificates, so a healthy member may be unable to connect again after a
 //! restart. Peers are assumed to have this member's TLS settings.
 
-use super::{
-    options::Options,
-    report::{Kind, Report},
-};
+use super::{options::Options, report::Report};
 use oxetcd_config::{Config, Url};
+use oxetcd_diagnosis::Severity;
 use oxetcd_tls::{ClientTls, NameCheck, Protocol, Rejection, ServerTls, TlsOptions};
 use std::path::PathBuf;
 
@@ -36,15 +34,16 @@ pub(super) async fn examine(config: &Config, options: &Options, report: &mut Rep
             && let Some(fault) = fault(peer, role).await
         {
             let kind = match has_peers {
-                Some(false) => Kind::Note,
+                Some(false) => Severity::Ok,
                 Some(true)
                     if matches!(fault.rejection, Some(Rejection::Expired | Rejection::Unsupported)) =>
                 {
-                    Kind::Refusal
+                    Severity::Critical
                 }
-                _ => Kind::Risk,
+                _ => Severity::Warning,
             };
             report
+                .findings
                 .add(kind, "certificates", format!("peers with these settings would reject {fault}"))
                 .step(STEP);
         }
@@ -54,14 +53,18 @@ pub(super) async fn examine(config: &Config, options: &Options, report: &mut Rep
         && let Some(fault) = fault(&config.security.client.options, Role::Server).await
         && fault.rejection != Some(Rejection::UnknownAuthority)
     {
-        report.add(Kind::Risk, "certificates", format!("clients may reject {fault}")).step(STEP);
+        report
+            .findings
+            .add(Severity::Warning, "certificates", format!("clients may reject {fault}"))
+            .step(STEP);
     }
     if listen.client.iter().any(Url::is_tls)
         && let Some(pair) = options.file("cert").zip(options.file("key"))
         && let Some(fault) = client_fault(&config.security.client.options, &pair).await
     {
         report
-            .add(Kind::Risk, "certificates", format!("oxetcd would reject {fault}"))
+            .findings
+            .add(Severity::Warning, "certificates", format!("oxetcd would reject {fault}"))
             .step("Replace this certificate, and those of other clients that were issued in the same way.");
     }
 }

@@ -3,9 +3,10 @@
 use super::{
     certificates::{client_fault, is_trusted},
     options::Options,
-    report::{Kind, Report},
+    report::Report,
 };
 use oxetcd_config::{Config, SecurityConfig, Url};
+use oxetcd_diagnosis::Severity;
 use std::path::PathBuf;
 
 /// Fills in the TLS files that were not given, and reports which are used.
@@ -29,7 +30,7 @@ pub(super) async fn complete(config: &Config, options: &mut Options, report: &mu
         |flag, absent: &str| options.file(flag).map_or(absent.to_owned(), |path| path.display().to_string());
     let cert = named("cert", "no certificate");
     let ca = named("cacert", "the system's CAs");
-    report.add(Kind::Note, "credentials", format!("the dry run presents {cert}, and trusts {ca}"));
+    report.findings.add(Severity::Ok, "credentials", format!("the dry run presents {cert}, and trusts {ca}"));
 }
 
 /// `None` stands for the system's CAs. The last resort, the member's certificate itself, may not cover the

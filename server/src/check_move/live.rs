@@ -58,7 +58,7 @@ impl LiveMember {
     }
 
     async fn connect(endpoint: &str, quota_bytes: Option<u64>, options: &Options) -> Result<Self, Obstacle> {
-        let config = options.client_config(endpoint)?;
+        let config = options.client_config(&[endpoint.to_owned()])?;
         let timeout = options.timeout("command-timeout");
         // A login would wait out its timeout, and hide why there is no connection.
         let mut anonymous = config.clone();

@@ -28,8 +28,9 @@ use live::LiveMember;
 use opener::Opened;
 use options::{Options, USAGE};
 use oxetcd_config::{Config, Exit};
+use oxetcd_diagnosis::Severity;
 use oxetcd_node::Served;
-use report::{Kind, Report, progress};
+use report::{Report, progress};
 use resources::Resources;
 use rustix::process::Signal;
 use scratch::Scratch;
@@ -108,12 +109,14 @@ async fn dry_run(config: &Config, options: &mut Options, report: &mut Report) {
     }
     if config.member.force_new_cluster {
         report
-            .add(Kind::Risk, "settings", "starting with --force-new-cluster removes all other members")
+            .findings
+            .add(Severity::Warning, "settings", "starting with --force-new-cluster removes all other members")
             .step("Remove --force-new-cluster.");
     }
     if config.archive.is_some() {
         report
-            .add(Kind::Unchecked, "archive", "--archive-url was not tried, since that writes to it")
+            .findings
+            .add(Severity::Unknown, "archive", "--archive-url was not tried, since that writes to it")
             .step("Try the archive with `etcd check-config`.");
     }
     let source = MemberDirs::of(config, options.settings.process.as_ref());
@@ -186,7 +189,7 @@ async fn open_a_copy(
     scratch.remove_gradually().await;
     let (opened, warnings) = opened?;
     for warning in warnings {
-        report.add(Kind::Note, "takeover", format!("startup would log: {warning}"));
+        report.findings.add(Severity::Ok, "takeover", format!("startup would log: {warning}"));
     }
     Ok(opened)
 }
@@ -200,10 +203,10 @@ async fn compare_hashes(served: &Served, live: &LiveMember, options: &Options, r
                 // These errors also occur on healthy members. The copy had the right checksum, and doctor
                 // compares the voters.
                 Obstacle::Learner | Obstacle::Compacted | Obstacle::TooLarge => {
-                    report.add(Kind::Note, "hash", summary);
+                    report.findings.add(Severity::Ok, "hash", summary)
                 }
-                _ => report.add(Kind::Unchecked, "hash", summary).step(obstacle.step()),
-            }
+                _ => report.findings.add(Severity::Unknown, "hash", summary).step(obstacle.step()),
+            };
             return;
         }
     };
@@ -213,8 +216,8 @@ async fn compare_hashes(served: &Served, live: &LiveMember, options: &Options, r
             "at revision {}, the member reports the hash {hash}, and oxetcd {}",
             served.revision, served.hash
         );
-        report
-            .add(Kind::Risk, "hash", summary)
+        report.findings
+            .add(Severity::Warning, "hash", summary)
             .step("Compact, write a key, and run check-move again. Different hashes raise a CORRUPT alarm, which stops all writes.");
     }
 }
@@ -227,16 +230,21 @@ async fn advise_on_v2(live: Option<&LiveMember>, options: &Options, report: &mut
     };
     let change = options.settings.how_to_disable_v2();
     report
+        .findings
         .add(
-            Kind::Note,
+            Severity::Ok,
             "v2",
             format!("{state}, and one write to it prevents a rollback to etcd 3.6 and 3.7"),
         )
-        .step(&format!("Unless clients need v2, {change}."));
+        .step(format!("Unless clients need v2, {change}."));
 }
 
 fn note_pauses(served: &Served, report: &mut Report) {
     if served.members.iter().filter(|member| !member.is_learner).count() <= 2 {
-        report.add(Kind::Note, "quorum", "a cluster of one or two voters pauses at each restart of a voter");
+        report.findings.add(
+            Severity::Ok,
+            "quorum",
+            "a cluster of one or two voters pauses at each restart of a voter",
+        );
     }
 }

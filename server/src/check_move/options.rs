@@ -9,7 +9,6 @@ use std::{
     path::{Path, PathBuf},
     time::Duration,
 };
-use tokio::process::Command;
 
 pub(super) const USAGE: &str = "\
 Usage:
@@ -17,8 +16,8 @@ Usage:
   etcd check-move FILE [options]
   etcd check-move [the member's flags] [options]
     Performs a dry run of a member's migration from etcd, given its process id, its YAML configuration file, or its
-    flags and ETCD_* variables. The member is not changed: the takeover runs on a copy. The etcdctl beside this binary
-    checks the cluster. Exits with 0 (ready), 1 (refused), 2 (bad usage) or 3 (risks or unchecked points).
+    flags and ETCD_* variables. The member is not changed: the takeover runs on a copy. It also checks the
+    cluster, as `etcdctl doctor --move` does. Exits with 0 (ready), 1 (refused), 2 (bad usage) or 3 (risks or unchecked points).
 
 Options:
   --pid PID               take the settings, files and certificates of this running member
@@ -138,19 +137,26 @@ impl Options {
         given.filter(|time| !time.is_zero()).unwrap_or(DEFAULT_TIMEOUT).min(MAX_TIMEOUT)
     }
 
-    /// The settings of a client of `endpoint`, by etcdctl's rules.
-    pub(super) fn client_config(&self, endpoint: &str) -> Result<Config, TlsError> {
-        let text = |name: &str| self.client.get(name).cloned();
-        let switch = |name: &str| parse_bool(text(name)?.as_bytes()).ok();
-        let tls = TlsOptions {
-            cert_file: text("cert").map(PathBuf::from),
-            key_file: text("key").map(PathBuf::from),
-            trusted_ca_file: text("cacert").map(PathBuf::from),
-            insecure_skip_verify: switch("insecure-skip-tls-verify") == Some(true),
+    fn switch(&self, name: &str) -> Option<bool> {
+        parse_bool(self.client.get(name)?.as_bytes()).ok()
+    }
+
+    pub(super) fn tls(&self) -> TlsOptions {
+        TlsOptions {
+            cert_file: self.file("cert"),
+            key_file: self.file("key"),
+            trusted_ca_file: self.file("cacert"),
+            insecure_skip_verify: self.switch("insecure-skip-tls-verify") == Some(true),
             ..TlsOptions::default()
-        };
-        let mut config = Config::new([endpoint]);
-        config.tls = FileTls::if_needed(tls, switch("insecure-transport") == Some(false), &config.endpoints)?;
+        }
+    }
+
+    /// The settings of a client of `endpoints`, by etcdctl's rules.
+    pub(super) fn client_config(&self, endpoints: &[String]) -> Result<Config, TlsError> {
+        let text = |name: &str| self.client.get(name).cloned();
+        let mut config = Config::new(endpoints);
+        config.tls =
+            FileTls::if_needed(self.tls(), self.switch("insecure-transport") == Some(false), endpoints)?;
         config.dial_timeout = Some(self.timeout("dial-timeout"));
         let login = text("user")
             .zip(text("password"))
@@ -159,24 +165,12 @@ impl Options {
         Ok(config)
     }
 
-    /// Gives `etcdctl` these settings without the endpoints, and no others. Flags stay flags, so that
-    /// doctor's remedies repeat them. But secrets go into the environment, which other users cannot read.
-    pub(super) fn pass_to(&self, etcdctl: &mut Command) {
-        for (name, _) in
-            std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("ETCDCTL_"))
-        {
-            etcdctl.env_remove(name);
-        }
-        for (name, value) in
-            self.client.iter().filter(|(name, _)| **name != "endpoints" && !TIMEOUTS.contains(name))
-        {
-            let is_secret = SECRETS.contains(name) || *name == "user" && value.contains(':');
-            match self.on_command_line.contains(name) && !is_secret {
-                true => etcdctl.arg(format!("--{name}={value}")),
-                false => etcdctl.env(variable(name), value),
-            };
-        }
-        etcdctl.args(TIMEOUTS.map(|name| format!("--{name}={}ms", self.timeout(name).as_millis())));
+    /// The flags that doctor's remedies repeat. `etcdctl` would refuse a flag that repeats a variable.
+    pub(super) fn connection_flags(&self) -> Vec<(&'static str, String)> {
+        let repeated = TEXTS.into_iter().chain(SWITCHES);
+        let repeated = repeated.filter(|name| *name != "endpoints" && self.on_command_line.contains(name));
+        let flags = repeated.filter_map(|name| Some((name, self.client.get(name)?.clone())));
+        flags.filter(|(name, value)| *name != "user" || !value.contains(':')).collect()
     }
 }
 

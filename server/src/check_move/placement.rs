@@ -1,15 +1,11 @@
 //! Checks that a restart would find the data that the member serves. The copy does not show that, since its
 //! database comes from a call.
 
-use super::{
-    copy::MemberDirs,
-    process::Process,
-    report::{Kind, Report},
-    scratch::is_same_file,
-};
+use super::{copy::MemberDirs, process::Process, report::Report, scratch::is_same_file};
 use crate::check_config::is_segment;
 use oxetcd_config::Config;
 use oxetcd_datadir::EngineDir;
+use oxetcd_diagnosis::Severity;
 use std::{
     fs::{self, File},
     os::fd::AsRawFd as _,
@@ -22,7 +18,7 @@ const OVERLAY_MAGIC: i128 = 0x794c_7630;
 pub(super) fn examine(member: &MemberDirs, config: &Config, process: Option<&Process>, report: &mut Report) {
     let mut add = |summary: String, step: &str| {
         report.needs_repair = true;
-        report.add(Kind::Risk, "data", summary).step(step);
+        report.findings.add(Severity::Warning, "data", summary).step(step);
     };
     if let Some(path) = missing_database(member, config).or_else(|| replaced_data(member, process?)) {
         add(

@@ -2,9 +2,10 @@
 //!
 //! A mismatch never leads to the verdict "refused", because NAT or a proxy may explain it.
 
-use super::report::{Kind, Report};
+use super::report::Report;
 use crate::self_check;
 use oxetcd_config::{Config, Url};
+use oxetcd_diagnosis::Severity;
 use oxetcd_node::Served;
 use std::{collections::BTreeSet, net::IpAddr, time::Duration};
 use tokio::{net::lookup_host, time::timeout};
@@ -22,14 +23,12 @@ pub(super) async fn examine(
     report: &mut Report,
 ) {
     for warning in self_check::membership::warnings(config, id, &served.members) {
-        report.add(Kind::Note, "settings", warning);
+        report.findings.add(Severity::Ok, "settings", warning);
     }
     let Some(record) = served.members.iter().find(|member| member.id == id) else { return };
     let mut add = |is_harmless: bool, summary: String| match is_harmless {
-        true => {
-            report.add(Kind::Note, "record", summary);
-        }
-        false => report.add(Kind::Risk, "record", summary).step(STEP),
+        true => _ = report.findings.add(Severity::Ok, "record", summary),
+        false => _ = report.findings.add(Severity::Warning, "record", summary).step(STEP),
     };
     let Config { member, listen, cluster, security, .. } = config;
     // `member update` changes the peer URLs of a member that runs.

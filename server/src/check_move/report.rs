@@ -2,6 +2,7 @@
 
 use super::error::Obstacle;
 use oxetcd_config::Exit;
+use oxetcd_diagnosis::{Finding, Findings, Severity};
 use oxetcd_node::Served;
 use serde::Serialize;
 use serde_json::json;
@@ -10,15 +11,14 @@ use std::{
     io::{self, Write as _},
 };
 
-/// Ordered by severity, the worst first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub(super) enum Kind {
-    Refusal,
-    Risk,
-    Unchecked,
-    /// It has no effect on the verdict.
-    Note,
+/// What a severity means for a migration.
+fn kind(severity: Severity) -> &'static str {
+    match severity {
+        Severity::Critical => "refusal",
+        Severity::Warning => "risk",
+        Severity::Unknown => "unchecked",
+        Severity::Ok => "note",
+    }
 }
 
 /// The values are exit codes.
@@ -30,21 +30,6 @@ enum Verdict {
     Risks = 3,
 }
 
-#[derive(Serialize)]
-pub(super) struct Finding {
-    kind: Kind,
-    check: String,
-    summary: String,
-    pub(super) evidence: Vec<String>,
-    pub(super) steps: Vec<String>,
-}
-
-impl Finding {
-    pub(super) fn step(&mut self, step: &str) {
-        self.steps.push(step.to_owned());
-    }
-}
-
 #[derive(Default)]
 pub(super) struct Report {
     /// Present only if the takeover was tried, and succeeded.
@@ -53,26 +38,13 @@ pub(super) struct Report {
     pub(super) member_hash: Option<u32>,
     /// Whether the cluster has a problem that must be fixed before any migration.
     pub(super) needs_repair: bool,
-    /// Ordered by severity, the worst first.
-    findings: Vec<Finding>,
+    pub(super) findings: Findings,
 }
 
 impl Report {
-    pub(super) fn add(&mut self, kind: Kind, check: &str, summary: impl Into<String>) -> &mut Finding {
-        let at = self.findings.partition_point(|found| found.kind <= kind);
-        let finding = Finding {
-            kind,
-            check: check.to_owned(),
-            summary: summary.into(),
-            evidence: Vec::new(),
-            steps: Vec::new(),
-        };
-        self.findings.insert(at, finding);
-        &mut self.findings[at]
-    }
-
     pub(super) fn not_tried(&mut self, obstacle: &Obstacle) {
-        self.add(Kind::Unchecked, "takeover", format!("the takeover was not tried: {obstacle}"))
+        self.findings
+            .add(Severity::Unknown, "takeover", format!("the takeover was not tried: {obstacle}"))
             .step(obstacle.step());
     }
 
@@ -82,13 +54,15 @@ impl Report {
         // The remedy is worded for a member that has been stopped for its migration.
         let way_out = way_out.replace("Start etcd on this data dir again, and", "Under etcd,");
         let way_out = way_out.replace("Start etcd on this data dir again,", "Under etcd,");
-        self.add(Kind::Refusal, "takeover", cause).step(&format!("{}.", way_out.trim_end_matches('.')));
+        self.findings
+            .add(Severity::Critical, "takeover", cause)
+            .step(format!("{}.", way_out.trim_end_matches('.')));
     }
 
     fn verdict(&self) -> Verdict {
-        match self.findings.first().map(|worst| worst.kind) {
-            Some(Kind::Refusal) => Verdict::Refused,
-            Some(Kind::Note) | None if self.served.is_some() => Verdict::Ready,
+        match self.findings.status() {
+            Severity::Critical => Verdict::Refused,
+            Severity::Ok if self.served.is_some() => Verdict::Ready,
             _ => Verdict::Risks,
         }
     }
@@ -101,7 +75,11 @@ impl Report {
     }
 
     fn to_json(&self) -> serde_json::Value {
-        json!({ "verdict": self.verdict(), "takeover": self.served, "member_hash": self.member_hash, "findings": self.findings })
+        let findings = self.findings.iter().map(|Finding { severity, check, summary, evidence, remedy }| {
+            json!({ "kind": kind(*severity), "check": check, "summary": summary, "evidence": evidence, "steps": remedy })
+        });
+        let findings = Vec::from_iter(findings);
+        json!({ "verdict": self.verdict(), "takeover": self.served, "member_hash": self.member_hash, "findings": findings })
     }
 
     fn write_served(&self, served: &Served, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -135,8 +113,8 @@ impl fmt::Display for Report {
             self.write_served(served, f)?;
         }
         let mut remedies = Vec::new();
-        for Finding { kind, check, summary, evidence, steps } in &self.findings {
-            writeln!(f, "{} {check}: {summary}", format!("{kind:?}").to_uppercase())?;
+        for Finding { severity, check, summary, evidence, remedy: steps } in self.findings.iter() {
+            writeln!(f, "{} {check}: {summary}", kind(*severity).to_uppercase())?;
             evidence.iter().try_for_each(|line| writeln!(f, "  {line}"))?;
             if !steps.is_empty() && !remedies.contains(&steps) {
                 remedies.push(steps);
@@ -153,7 +131,7 @@ impl fmt::Display for Report {
             Verdict::Refused => "refused",
             Verdict::Risks if self.needs_repair => "not ready; repair the cluster first",
             Verdict::Risks if self.served.is_none() => "unchecked, since the takeover was not tried",
-            Verdict::Risks if self.findings.iter().any(|found| found.kind == Kind::Unchecked) => {
+            Verdict::Risks if self.findings.iter().any(|found| found.severity == Severity::Unknown) => {
                 "not ready, since some points are unchecked"
             }
             Verdict::Risks => "movable, with risks",

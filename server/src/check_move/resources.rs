@@ -5,9 +5,10 @@ use super::{
     copy::MemberDirs,
     error::Obstacle,
     live::{LOOKAHEAD, LiveMember},
-    report::{Kind, Report},
+    report::Report,
 };
 use oxetcd_config::Config;
+use oxetcd_diagnosis::Severity;
 use oxetcd_node::free_memory_bytes;
 use std::{
     os::unix::fs::MetadataExt as _,
@@ -76,7 +77,7 @@ pub(super) fn examine_member_disks(
                 dir.display(),
                 free_bytes >> 20
             );
-            report.add(Kind::Risk, "disk", summary).step("Make room on the member's disk.");
+            report.findings.add(Severity::Warning, "disk", summary).step("Make room on the member's disk.");
         }
     }
 }

@@ -3,10 +3,11 @@
 use super::{
     error::{UsageError, mentions},
     process::Process,
-    report::{Kind, Report},
+    report::Report,
 };
-use crate::check_config::{Findings, command_line};
+use crate::check_config::{ACCESS, SETTINGS, SettingsCheck, UNKNOWN_KEYS, command_line};
 use oxetcd_config::{Config, ConfigError, Exit, Locate};
+use oxetcd_diagnosis::{Finding, Findings, Severity};
 use rustix::io::Errno;
 use std::{
     fs::{self, File},
@@ -82,21 +83,22 @@ impl Settings {
     /// Adds the findings of `etcd check-config`, and returns the configuration if it parses. Fails on a
     /// malformed command line.
     pub(super) fn examine(&self, report: &mut Report) -> Result<Option<Config>, Exit> {
-        let (config, findings) =
-            self.with_paths(|locate| Findings::of_settings(&self.command, &self.env, locate, false))?;
+        let (config, SettingsCheck { findings, .. }) =
+            self.with_paths(|locate| SettingsCheck::run(&self.command, &self.env, locate, false))?;
         match self.process.as_ref().map(|process| self.check_as(process)) {
-            Some(Ok(findings)) => judge(findings, true, report),
+            Some(Ok(findings)) => judge(&findings, true, report),
             Some(Err(error)) => {
                 report
+                    .findings
                     .add(
-                        Kind::Unchecked,
+                        Severity::Unknown,
                         "settings",
                         format!("file access was not judged as the member's user: {error}"),
                     )
                     .step("Run check-move as root.");
-                judge(findings, false, report);
+                judge(&findings, false, report);
             }
-            None => judge(findings, false, report),
+            None => judge(&findings, false, report),
         }
         Ok(config)
     }
@@ -108,11 +110,11 @@ impl Settings {
         let prefix = format!("/proc/self/fd/{}", root.as_raw_fd());
         let locate = |path: &str| process.locate_under(Path::new(&prefix), path);
         let checked =
-            run_as(process.pid, || Findings::of_settings(&self.command, &self.env, Some(&locate), false))?;
-        let (_, mut findings) = checked.map_err(|exit| io::Error::other(exit.stderr))?;
-        let Findings { errors, warnings, unknown_keys, denied, .. } = &mut findings;
-        for text in [errors, warnings, unknown_keys, denied].into_iter().flatten() {
-            *text = text.replace(&prefix, "");
+            run_as(process.pid, || SettingsCheck::run(&self.command, &self.env, Some(&locate), false))?;
+        let (_, checked) = checked.map_err(|exit| io::Error::other(exit.stderr))?;
+        let mut findings = Findings::default();
+        for found in checked.findings.iter() {
+            findings.add(found.severity, found.check, found.summary.replace(&prefix, ""));
         }
         Ok(findings)
     }
@@ -131,31 +133,27 @@ impl Settings {
     }
 }
 
-/// `has_members_rights` says whether the findings were made as the member's user, with its mounts.
-fn judge(findings: Findings, has_members_rights: bool, report: &mut Report) {
-    for refusal in &findings.refusals {
-        report.add(Kind::Note, "access", *refusal);
-    }
-    for (kind, errors) in [(Kind::Refusal, findings.errors), (Kind::Risk, findings.denied)] {
-        for error in errors {
-            let (kind, step) = match mentions(&error, &[Errno::ACCESS, Errno::ROFS]) {
-                true if has_members_rights => (kind, "Give the member's user access to its files."),
-                true => (
-                    Kind::Unchecked,
-                    "Run check-move as root with --pid, or as the member's user with its mounts.",
-                ),
-                false => (kind, "Correct the settings until `etcd check-config` passes."),
-            };
-            report.add(kind, "settings", error).step(step);
-        }
-    }
-    for key in findings.unknown_keys {
-        report
-            .add(Kind::Risk, "settings", key)
-            .step("Correct or remove the unknown keys, which a member ignores at startup.");
-    }
-    for warning in findings.warnings {
-        report.add(Kind::Note, "settings", warning);
+/// Rates the findings of `check-config` for a migration. `has_members_rights` says whether they were made as the
+/// member's user, with its mounts.
+fn judge(findings: &Findings, has_members_rights: bool, report: &mut Report) {
+    for Finding { severity, check, summary, .. } in findings.iter() {
+        let is_denied = mentions(summary, &[Errno::ACCESS, Errno::ROFS]);
+        let (severity, step) = match (*severity, *check) {
+            (_, UNKNOWN_KEYS) => {
+                (Severity::Warning, "Correct or remove the unknown keys, which a member ignores at startup.")
+            }
+            (Severity::Warning, SETTINGS) | (_, ACCESS) => {
+                report.findings.add(Severity::Ok, check, summary);
+                continue;
+            }
+            _ if is_denied && !has_members_rights => (
+                Severity::Unknown,
+                "Run check-move as root with --pid, or as the member's user with its mounts.",
+            ),
+            (severity, _) if is_denied => (severity, "Give the member's user access to its files."),
+            (severity, _) => (severity, "Correct the settings until `etcd check-config` passes."),
+        };
+        report.findings.add(severity, SETTINGS, summary).step(step);
     }
 }
 

@@ -3,6 +3,7 @@
 
 use jiff::Timestamp;
 use oxetcd_config::{Config, Url};
+use oxetcd_diagnosis::certificates::{Lapse, NOTICE_S, issuer, lapse};
 use oxetcd_metrics::Metrics;
 use oxetcd_tls::{Expiry, TlsOptions};
 use std::{
@@ -13,8 +14,6 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// How long before the expiry the warnings begin. `etcdctl doctor` has the same default.
-const NOTICE_S: i64 = 30 * 86_400;
 /// How often a running member checks the dates, and looks for replaced files.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// How often an unchanged warning is logged again.
@@ -123,7 +122,10 @@ impl Side {
     fn read(&self) -> Vec<CertificateFile> {
         let TlsOptions { cert_file, client_cert_file, trusted_ca_file, .. } = &self.options;
         let chain = read(cert_file.as_deref());
-        let authority = relevant_authority(read(trusted_ca_file.as_deref()), &chain);
+        let bundle = read(trusted_ca_file.as_deref());
+        // The CA of the other side's certificates need not have issued this side's.
+        let last_to_expire = || bundle.iter().max_by_key(|authority| authority.not_after_s);
+        let authority = issuer(&bundle, &chain).or_else(last_to_expire).cloned();
         let first_to_expire = |chain: Vec<Expiry>| chain.into_iter().min_by_key(|link| link.not_after_s);
         let found = [
             ("cert-file", cert_file, first_to_expire(chain)),
@@ -144,13 +146,6 @@ fn read(path: Option<&Path>) -> Vec<Expiry> {
     path.filter(|path| path.is_file()).and_then(|path| Expiry::of_file(path).ok()).unwrap_or_default()
 }
 
-/// The CA that has issued `chain`, or else the last one to expire. A bundle may hold unrelated CAs, and an
-/// old one beside its renewal, whose expiry does no harm.
-fn relevant_authority(bundle: Vec<Expiry>, chain: &[Expiry]) -> Option<Expiry> {
-    let is_issuer = |authority: &Expiry| chain.last().is_some_and(|top| top.issuer == authority.subject);
-    bundle.into_iter().max_by_key(|authority| (is_issuer(authority), authority.not_after_s))
-}
-
 /// A file, and the certificate in it that limits its validity.
 struct CertificateFile {
     flag: String,
@@ -161,15 +156,10 @@ struct CertificateFile {
 impl CertificateFile {
     fn warning(&self, now_s: i64) -> Option<String> {
         let Expiry { common_name, not_before_s, not_after_s, .. } = &self.certificate;
-        let date = |at_s: &i64| Timestamp::from_second(*at_s).unwrap_or(Timestamp::MAX);
-        let problem = if now_s > *not_after_s {
-            format!("expired at {}, so new connections fail; renew it", date(not_after_s))
-        } else if now_s < *not_before_s {
-            format!("is not valid before {}; check this machine's clock", date(not_before_s))
-        } else if not_after_s - now_s < NOTICE_S {
-            format!("expires soon, at {}; renew it", date(not_after_s))
-        } else {
-            return None;
+        let problem = match lapse(*not_before_s..=*not_after_s, now_s, NOTICE_S)? {
+            Lapse::Expired(end) => format!("expired at {end}, so new connections fail; renew it"),
+            Lapse::NotYetValid(start) => format!("is not valid before {start}; check this machine's clock"),
+            Lapse::ExpiresSoon(end) => format!("expires soon, at {end}; renew it"),
         };
         Some(format!("the certificate CN={common_name} in --{} {} {problem}", self.flag, self.path.display()))
     }

@@ -5,7 +5,7 @@ use crate::{
     args::{Command, Failure, Flag, Invocation},
     ctl::{MAINTENANCE, Session, discovery::Targets, global},
     exit,
-    go::{duration::GoDuration, os_error, size::human_bytes},
+    go::{duration::GoDuration, os_error, words::human_bytes},
     offline::{
         restore,
         status::{self, Release},

@@ -1,7 +1,7 @@
 //! The output of the `archive` commands. Times are in UTC, exact enough to be passed to `--to-time`.
 
 use crate::{
-    go::size::human_bytes,
+    go::words::human_bytes,
     print::{Answer, Json, Page, Table, Unsupported, line},
 };
 use jiff::Timestamp;

@@ -11,7 +11,7 @@ use super::{bad_args, failed, prefix_range};
 use crate::{
     args::{Command, Failure, Flag, Invocation, Kind},
     ctl::{Session, UTILITY},
-    go::size::human_bytes,
+    go::words::human_bytes,
     interrupt::{exit_on_interrupt, fail_on_interrupt},
 };
 use oxetcd_api::etcdserverpb::{RangeRequest, StatusRequest, WatchCreateRequest};

@@ -1,7 +1,7 @@
 //! The display: one line per prefix, the largest first.
 
 use super::sums::{Sum, Sums};
-use crate::{go::size::human_bytes, print::Output};
+use crate::{go::words::human_bytes, print::Output};
 use std::{cmp::Reverse, time::Duration};
 
 /// Lines other than prefix rows: revision, header, two totals and the cursor's.

@@ -1,6 +1,27 @@
-//! Human-readable sizes: `20 kB`.
+//! Numbers and stored text within messages for people.
 
-/// A number of bytes with an SI unit, and one decimal below 10.
+use crate::quote::quote;
+
+/// `1 key`, `2 keys`.
+pub fn counted(count: u64, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
+/// `bytes` as they are, or quoted if they could break the line or control a terminal.
+pub fn one_line(bytes: &[u8]) -> String {
+    match str::from_utf8(bytes) {
+        Ok(text) if !text.contains(needs_escape) && !text.starts_with('"') => text.to_owned(),
+        _ => quote(bytes),
+    }
+}
+
+/// Whether `c` is a control character, or one that reorders text.
+pub fn needs_escape(c: char) -> bool {
+    c.is_control()
+        || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}')
+}
+
+/// A number of bytes with an SI unit, and one decimal below 10: `20 kB`.
 pub fn human_bytes(bytes: u64) -> String {
     const UNITS: [&str; 7] = ["B", "kB", "MB", "GB", "TB", "PB", "EB"];
     if bytes < 10 {

@@ -1,17 +1,4 @@
 //! `doctor`: diagnoses a cluster, and suggests commands that repair it.
-//!
-//! [`gather`], [`views`], [`hashes`] and [`survey`] do all I/O, and yield [`evidence`]; [`checks`] turns that
-//! into a [`report`] without any. It uses only what etcd has served since 3.5.
-
-mod checks;
-mod evidence;
-mod gather;
-mod hashes;
-mod metrics;
-mod release;
-mod report;
-mod survey;
-mod views;
 
 use super::bad_args;
 use crate::{
@@ -19,10 +6,9 @@ use crate::{
     ctl::{MAINTENANCE, Session, global, session::tls_options},
     print::Format,
 };
-use checks::Limits;
-use hashes::Scans;
-use report::{Severity, shell_word};
+use oxetcd_diagnosis::{Doctor, Limits, Scans, Severity};
 use std::time::Duration;
+use tokio::time::Instant;
 
 /// A shorter sample would take an ordinary delay for a member that is behind.
 const SAMPLE_TIME_MIN: Duration = Duration::from_secs(1);
@@ -83,11 +69,11 @@ async fn examine(invocation: &mut Invocation) -> Result<Severity, Failure> {
         return Err(bad_args("doctor takes no arguments"));
     }
     // Before the environment is merged in: a remedy that repeated a variable as a flag would be refused.
-    let mut etcdctl = command_prefix(&invocation.matches);
+    let mut flags = connection_flags(&invocation.matches);
     let session = Session::begin_extension(invocation)?;
     // A remedy names its endpoints, so it gets the context's credentials only through the flag.
     if invocation.matches.is_set(&global::CONTEXT) {
-        etcdctl += &format!(" --context={}", shell_word(&invocation.matches.text(&global::CONTEXT)));
+        flags.push((global::CONTEXT.name, invocation.matches.text(&global::CONTEXT)));
     }
     if !matches!(session.style.format, Format::Simple | Format::Json) {
         return Err(bad_args("doctor supports the output formats simple and json"));
@@ -101,14 +87,24 @@ async fn examine(invocation: &mut Invocation) -> Result<Severity, Failure> {
         cert_expiry_s: time(&CERT_EXPIRY).as_secs_f64(),
         learner_age_s: time(&LEARNER_AGE).as_secs_f64(),
     };
-    let tls = tls_options(&invocation.matches);
-    let evidence = gather::gather(&session, tls, time(&SAMPLE_TIME), scans(&invocation.matches)?).await?;
-    let report = checks::diagnose(&evidence, &limits, &etcdctl);
+    if session.endpoints().is_empty() {
+        return Err(bad_args(oxetcd_client::Error::NoEndpoints));
+    }
+    let doctor = Doctor {
+        client: session.config().clone(),
+        tls: tls_options(&invocation.matches),
+        timeout: session.deadline() - Instant::now(),
+        sample_time: time(&SAMPLE_TIME),
+        limits,
+        scans: scans(&invocation.matches)?,
+        flags,
+    };
+    let report = doctor.examine().await.map_err(bad_args)?;
     match session.style.format {
         Format::Json => session.out.line(report.to_json()),
         _ => session.out.write(report.to_string().as_bytes()),
     }
-    Ok(report.status())
+    Ok(report.findings.status())
 }
 
 /// `None` without `--move`.
@@ -122,18 +118,17 @@ fn scans(matches: &Matches) -> Result<Option<Scans>, Failure> {
     }
 }
 
-/// `etcdctl` with the given flags that a remedy needs to connect, but without secrets.
-fn command_prefix(matches: &Matches) -> String {
-    let mut words = vec!["etcdctl".to_owned()];
-    for flag in [&global::CACERT, &global::CERT, &global::KEY, &global::USER] {
+/// The given flags that a remedy needs to connect, without a user's password.
+fn connection_flags(matches: &Matches) -> Vec<(&'static str, String)> {
+    let mut flags = Vec::new();
+    for flag in [&global::CACERT, &global::CERT, &global::KEY, &global::USER, &global::AUTH_JWT_TOKEN] {
         let value = matches.text(flag);
         let has_password = flag.name == global::USER.name && !matches.is_set(&global::PASSWORD);
         let value = value.split_once(':').filter(|_| has_password).map_or(&*value, |(user, _)| user);
-        words.extend(matches.is_set(flag).then(|| format!("--{}={}", flag.name, shell_word(value))));
+        flags.extend(matches.is_set(flag).then(|| (flag.name, value.to_owned())));
     }
     for flag in [&global::INSECURE_TRANSPORT, &global::INSECURE_SKIP_TLS_VERIFY] {
-        words.extend(matches.is_set(flag).then(|| format!("--{}={}", flag.name, matches.bool(flag))));
+        flags.extend(matches.is_set(flag).then(|| (flag.name, matches.bool(flag).to_string())));
     }
-    words.extend(matches.is_set(&global::AUTH_JWT_TOKEN).then(|| "--auth-jwt-token=\"$TOKEN\"".to_owned()));
-    words.join(" ")
+    flags
 }

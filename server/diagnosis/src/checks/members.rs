@@ -53,7 +53,7 @@ fn cluster_ids(cluster: &Cluster, report: &mut Report) {
             .evidence(format!("examined cluster {:x}", evidence.cluster_id().unwrap_or_default()))
             .evidence(probe.problem())
             .note("Give clients only the client URLs of one cluster. This lists those of the examined one:")
-            .run(cluster.command("member list"))
+            .step(cluster.command("member list"))
             .note("If a member bootstrapped its own cluster by mistake, clients may have written to it. Save its snapshot, stop it,")
             .note("keep its data directory, and add it as a new member.");
     }

@@ -5,7 +5,7 @@ use super::{
     Cluster,
     space::{KEYS, REVISION},
 };
-use crate::print::counted;
+use oxetcd_gotext::words::counted;
 
 pub(super) fn check(cluster: &Cluster, report: &mut Report) {
     stale(cluster, report);
@@ -21,7 +21,7 @@ fn stale(cluster: &Cluster, report: &mut Report) {
                 .evidence(format!("{} has changes of {age_s:.0} s ago that it has not seen in the archive", node.name()))
                 .note("Repair the store of --archive-url or the access to it. The log of the member names the error.")
                 .note("Until then, keep a snapshot:")
-                .run(cluster.snapshot());
+                .step(cluster.snapshot());
         }
     }
 }

@@ -11,7 +11,11 @@ use super::{
 };
 use oxetcd_api::etcdserverpb::{HashKvRequest, MemberListRequest};
 use oxetcd_client::{Client, Code};
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::BTreeMap,
+    io::{self, Write as _},
+    time::Duration,
+};
 use tokio::time::{Instant, sleep};
 
 const COMPACTED: &str = "etcd_debugging_mvcc_compact_revision";
@@ -36,8 +40,9 @@ pub(super) struct Hash {
 }
 
 /// When official members may scan their stores.
-#[derive(Clone, Copy)]
-pub(super) enum Scans {
+#[derive(Clone, Copy, Debug)]
+pub enum Scans {
+    /// At any size.
     Always,
     /// If kept hashes do not show that they agree, and none has more bytes in use than this.
     UpTo(u64),
@@ -135,7 +140,10 @@ impl Voters<'_> {
     /// stays unburdened.
     async fn scan(&self) -> Vec<Reading<Hash>> {
         if self.serving().any(|(node, _)| node.engine().is_none()) {
-            errln!("Warning: each voter in turn hashes all its data; etcd stalls meanwhile");
+            let _ = writeln!(
+                io::stderr(),
+                "Warning: each voter in turn hashes all its data; etcd stalls meanwhile"
+            );
         }
         let mut hashes = self.scan_once().await;
         for _ in 1..HASH_ROUNDS {

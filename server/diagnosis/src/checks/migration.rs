@@ -31,7 +31,7 @@ const IRRELEVANT: [&str; 12] = [
 
 /// Adds the findings of `--move`, and drops the other findings that do not concern a migration.
 pub(super) fn check(cluster: &Cluster, survey: &Survey, report: &mut Report) {
-    report.findings.retain(|found| found.severity == Critical || !IRRELEVANT.contains(&found.check));
+    report.findings.0.retain(|found| found.severity == Critical || !IRRELEVANT.contains(&found.check));
     releases(cluster, survey, report);
     // Without any list, `unknown` has a finding already.
     if cluster.evidence.lists().is_some() {

@@ -95,7 +95,7 @@ fn disk(cluster: &Cluster, node: &MemberState, report: &mut Report) {
         if let (Some(url), Some(successor), true) = (node.url, successor, node.is_leader()) {
             finding
                 .note(format!("Transfer leadership to {}, whose disk is not slow:", successor.name()))
-                .run(cluster.command_at(url, format_args!("move-leader {:x}", successor.id)));
+                .step(cluster.command_at(url, format_args!("move-leader {:x}", successor.id)));
         }
         finding.note(format!(
             "Move the data directory of {} to a faster disk, or move other load off its disk.",

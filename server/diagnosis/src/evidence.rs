@@ -1,13 +1,12 @@
 //! The samples read from each URL, grouped by member.
 
 use super::{metrics::Metrics, release::Release, survey::Survey, views::View};
-use crate::{connectivity, print::one_line};
 use oxetcd_api::etcdserverpb::{Member, StatusResponse};
 use oxetcd_client::{
     Code,
     internal::{DialCause, DialFailure},
 };
-use oxetcd_gotext::url::Parts;
+use oxetcd_gotext::{url::Parts, words::one_line};
 use oxetcd_tls::{Expiry, Rejection};
 use std::{collections::BTreeSet, io};
 use tokio::time::{Instant, timeout_at};
@@ -21,7 +20,7 @@ pub(super) enum ReadError {
     Silent,
     #[error("{0}")]
     Connection(String),
-    #[error("{}", connectivity::describe(.0))]
+    #[error("{}", .0.with_remedy())]
     Unreachable(DialFailure),
     #[error("{0}")]
     Call(#[from] oxetcd_client::Error),

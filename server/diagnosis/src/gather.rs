@@ -1,23 +1,23 @@
-//! Reads the evidence: two samples of every given and advertised URL. Each round ends at the command timeout.
+//! Runs doctor, and reads its evidence: two samples of every given and advertised URL. Each round ends at the command timeout.
 //!
 //! Alarms come from the status, because listing them is a proposal: it is logged, and needs a quorum.
 
 use super::{
-    super::bad_args,
+    checks::{self, Limits},
     evidence::{Evidence, Probe, ReadError, Reading, Sample, is_same_address, main_cluster, until},
     hashes::Scans,
     metrics::Metrics,
+    report::{Report, shell_word},
     survey,
     views::{self, View},
 };
-use crate::{args::Failure, ctl::Session, go::duration::GoDuration, waiting};
-use futures::future::{join_all, select_ok};
+use futures::future::{LocalBoxFuture, join_all, select_ok};
 use oxetcd_api::etcdserverpb::{MemberListRequest, StatusRequest};
 use oxetcd_client::{
-    Client, Config, Connecting, Credentials, Error, Stream, TlsConnector, TlsOptions, internal::Endpoint,
+    Client, Config, Connecting, Credentials, Stream, TlsConnector, TlsOptions, internal::Endpoint,
 };
-use oxetcd_gotext::url::Parts;
-use oxetcd_tls::{ClientTls, Expiry, Protocol};
+use oxetcd_gotext::{duration::GoDuration, hint, url::Parts};
+use oxetcd_tls::{ClientTls, Expiry, Protocol, TlsError};
 use std::{
     cell::RefCell,
     collections::HashMap,
@@ -30,53 +30,100 @@ use tokio::time::{Instant, sleep, timeout};
 
 /// How long the port of a silent endpoint has to accept a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+/// A shorter wait needs no explanation.
+const QUIET_TIME: Duration = Duration::from_secs(1);
 
-/// Samples the cluster twice, `window` apart. With `scans`, which only `--move` has, it then surveys the
-/// members.
-///
-/// # Errors
-/// When there is no endpoint, or a TLS file is unusable.
-pub(super) async fn gather(
-    session: &Session,
-    tls: TlsOptions,
-    window: Duration,
-    scans: Option<Scans>,
-) -> Result<Evidence, Failure> {
-    let read =
-        |path: &Path| Expiry::of_file(path).map(|all| (path.display().to_string(), all)).map_err(bad_args);
+/// The settings of one examination of a cluster, which changes nothing in it. Long waits, and scans that burden
+/// the cluster, are announced on standard error.
+pub struct Doctor<'a> {
+    /// The endpoints to begin with, at least one, and the credentials.
+    pub client: Config,
+    /// The files behind the TLS of `client`, whose certificates are checked too.
+    pub tls: TlsOptions,
+    /// The time limit of each round of calls.
+    pub timeout: Duration,
+    /// The time between the two samples of each member.
+    pub sample_time: Duration,
+    /// The thresholds of the checks.
+    pub limits: Limits,
+    /// Given before a migration, to compare the members' releases, lists and hashes as well.
+    pub scans: Option<Scans>,
+    /// The names and values of the flags that a remedy's `etcdctl` needs to connect. They must hold no secret:
+    /// the value of `auth-jwt-token` is ignored.
+    pub flags: Vec<(&'a str, String)>,
+}
+
+impl Doctor<'_> {
+    /// Samples the cluster, and runs all checks.
+    ///
+    /// # Errors
+    /// When a TLS file is unusable. A member that does not answer is a finding instead.
+    pub fn examine(&self) -> LocalBoxFuture<'_, Result<Report, TlsError>> {
+        let flags = self.flags.iter().map(|(name, value)| match *name {
+            "auth-jwt-token" => format!(" --{name}=\"$TOKEN\""),
+            _ => format!(" --{name}={}", shell_word(value)),
+        });
+        let etcdctl = format!("etcdctl{}", String::from_iter(flags));
+        Box::pin(async move { Ok(checks::diagnose(&gather(self).await?, &self.limits, &etcdctl)) })
+    }
+
+    fn deadline(&self) -> Instant {
+        Instant::now() + self.timeout
+    }
+}
+
+/// Runs `work`, and tells a person `what` it waits for unless it ends soon.
+async fn explain<T>(what: &str, work: impl Future<Output = T>) -> T {
+    let mut work = std::pin::pin!(work);
+    if let Ok(result) = timeout(QUIET_TIME, &mut work).await {
+        return result;
+    }
+    hint::waiting_for(what);
+    work.await
+}
+
+/// Samples the cluster twice. Before a migration, it then surveys the members.
+async fn gather(doctor: &Doctor<'_>) -> Result<Evidence, TlsError> {
+    let Doctor { client, tls, sample_time, .. } = doctor;
+    let read = |path: &Path| Expiry::of_file(path).map(|all| (path.display().to_string(), all));
     let client_file = tls.cert_file.as_deref().map(read).transpose()?;
     let ca_file = tls.trusted_ca_file.as_deref().map(read).transpose()?;
-    let has_tls = session.config().tls.is_some();
-    let meets_tls = has_tls || session.endpoints().iter().any(|url| Endpoint::parse(url).needs_tls());
+    let has_tls = client.tls.is_some();
+    let meets_tls = has_tls || client.endpoints.iter().any(|url| Endpoint::parse(url).needs_tls());
     let connector = |options| {
         let connector = meets_tls.then(|| ClientTls::new(options, Protocol::Grpc));
-        connector.transpose().map(|connector| connector.map(Arc::new)).map_err(bad_args)
+        connector.transpose().map(|connector| connector.map(Arc::new))
     };
     let unverified = connector(TlsOptions { insecure_skip_verify: true, ..tls.clone() })?;
-    let mut sampler =
-        Sampler { session, tls: connector(tls)?, unverified, token: None, own_tokens: RefCell::default() };
+    let mut sampler = Sampler {
+        doctor,
+        tls: connector(tls.clone())?,
+        unverified,
+        token: None,
+        own_tokens: RefCell::default(),
+    };
 
     let mut urls = Vec::new();
-    add_new(&mut urls, session.endpoints());
+    add_new(&mut urls, &client.endpoints);
     let given = urls.len();
-    if given == 0 {
-        return Err(bad_args(Error::NoEndpoints));
-    }
-    let login_error = waiting::explain("the login", sampler.log_in(&urls)).await.err();
+    let login_error = explain("the login", sampler.log_in(&urls)).await.err();
     let samples = join_all(urls.iter().map(|url| sampler.sample(url)));
-    let mut first = waiting::explain("the endpoints to answer", samples).await;
+    let mut first = explain("the endpoints to answer", samples).await;
     let cluster_id = main_cluster(first.iter());
     // Every endpoint's own list: the members may disagree on it.
     let own = first.iter().filter(|sample| sample.cluster_id() == cluster_id);
     for member in own.flat_map(|sample| sample.members.iter().flatten()) {
-        add_new(&mut urls, &urls_to_probe(session.endpoints(), &member.client_ur_ls, has_tls));
+        add_new(&mut urls, &urls_to_probe(&client.endpoints, &member.client_ur_ls, has_tls));
     }
     let samples = join_all(urls[given..].iter().map(|url| sampler.sample(url)));
-    first.extend(waiting::explain("the other members to answer", samples).await);
+    first.extend(explain("the other members to answer", samples).await);
 
     if first.iter().any(|sample| sample.member_id().is_some()) {
-        waiting::announce(format_args!("{} between two samples of each member", GoDuration::from(window)));
-        sleep(window).await;
+        hint::waiting_for(format_args!(
+            "{} between two samples of each member",
+            GoDuration::from(*sample_time)
+        ));
+        sleep(*sample_time).await;
     }
     if sampler.token.is_some() {
         // The token may have expired. If this fails, the samples show whether it has.
@@ -97,13 +144,12 @@ pub(super) async fn gather(
         login_error,
         client_file,
         ca_file,
-        window_s: window.as_secs_f64(),
+        window_s: sample_time.as_secs_f64(),
         now_s: jiff::Timestamp::now().as_duration().as_secs_f64(),
     };
-    if let Some(scans) = scans {
-        let limit = session.deadline() - Instant::now();
+    if let Some(scans) = doctor.scans {
         evidence.survey =
-            Some(survey::read(&evidence.nodes(), &|url| sampler.config(url), scans, limit).await);
+            Some(survey::read(&evidence.nodes(), &|url| sampler.config(url), scans, doctor.timeout).await);
     }
     Ok(evidence)
 }
@@ -129,7 +175,7 @@ fn add_new(urls: &mut Vec<String>, more: &[String]) {
 }
 
 struct Sampler<'a> {
-    session: &'a Session,
+    doctor: &'a Doctor<'a>,
     tls: Option<Arc<ClientTls>>,
     /// Only to read a chain that `tls` has rejected. Nothing is sent through it.
     unverified: Option<Arc<ClientTls>>,
@@ -142,20 +188,22 @@ struct Sampler<'a> {
 
 impl Sampler<'_> {
     fn config(&self, url: &str) -> Config {
-        let mut config = self.session.config().clone();
-        (config.endpoints, config.dial_timeout) = (vec![url.to_owned()], None);
-        config.credentials.take_if(|_| self.session.would_expose_credentials(url));
+        let mut config = self.doctor.client.clone();
+        config.endpoints = vec![url.to_owned()];
+        // Each round has its own deadline.
+        (config.dial_timeout, config.first_connection_timeout) = (None, None);
+        config.credentials.take_if(|_| self.doctor.client.would_expose_credentials(url));
         config
     }
 
     fn token_for(&self, url: &str) -> Option<String> {
         let token = self.own_tokens.borrow().get(url).unwrap_or(&self.token).clone();
-        token.filter(|_| !self.session.would_expose_credentials(url))
+        token.filter(|_| !self.doctor.client.would_expose_credentials(url))
     }
 
     /// Logs in at all `urls` at once, and keeps the first token.
     async fn log_in(&mut self, urls: &[String]) -> Reading<()> {
-        let deadline = self.session.deadline();
+        let deadline = self.doctor.deadline();
         let logins = urls.iter().map(|url| Box::pin(until(deadline, Client::connect(self.config(url)))));
         self.token = select_ok(logins).await?.0.token();
         Ok(())
@@ -170,16 +218,16 @@ impl Sampler<'_> {
             config.credentials = self.token_for(&probe.url).map(Credentials::Token);
             clients.extend(Client::connect(config).await.map(|client| (at, client)));
         }
-        views::read(clients, self.session.deadline() - Instant::now()).await
+        views::read(clients, self.doctor.timeout).await
     }
 
     /// Samples `url`, and again after a login there if it may not know the token.
     async fn sample(&self, url: &str) -> Sample {
         let sample = self.sample_once(url).await;
-        if self.session.config().credentials.is_none() || !sample.may_need_login() {
+        if self.doctor.client.credentials.is_none() || !sample.may_need_login() {
             return sample;
         }
-        let login = until(self.session.deadline(), Client::connect(self.config(url))).await;
+        let login = until(self.doctor.deadline(), Client::connect(self.config(url))).await;
         match login.map(|client| client.token()) {
             Ok(token) if token != self.token_for(url) => {
                 self.own_tokens.borrow_mut().insert(url.to_owned(), token);
@@ -190,7 +238,7 @@ impl Sampler<'_> {
     }
 
     async fn sample_once(&self, url: &str) -> Sample {
-        let deadline = self.session.deadline();
+        let deadline = self.doctor.deadline();
         let mut config = self.config(url);
         let tls = self.tls.clone().filter(|_| Endpoint::parse(url).is_encrypted(config.tls.is_some()));
         let recorder = tls.map(|tls| Arc::new(Recorder { tls, chain: OnceLock::new(), hangs_up: false }));
@@ -216,7 +264,7 @@ impl Sampler<'_> {
             // A member that hangs keeps naming its last leader. This read is not logged, and needs no
             // permission on keys.
             let read = match members.is_ok() && status.as_ref().is_ok_and(|status| status.leader != 0) {
-                true => Some(until(self.session.deadline(), list(true)).await.is_ok()),
+                true => Some(until(self.doctor.deadline(), list(true)).await.is_ok()),
                 false => None,
             };
             (status, members.map(|list| list.members), read)
@@ -248,7 +296,7 @@ impl Sampler<'_> {
         (config.tls, config.credentials) = (Some(recorder.clone() as Arc<dyn TlsConnector>), None);
         let client = Client::connect(config).await.ok()?;
         // The request fails, because the recorder hangs up after the handshake.
-        let _ = until(self.session.deadline(), client.http_get(url, "/")).await;
+        let _ = until(self.doctor.deadline(), client.http_get(url, "/")).await;
         recorder.chain.get().cloned()
     }
 }

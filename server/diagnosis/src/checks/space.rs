@@ -10,7 +10,7 @@ use super::{
     },
     Cluster, removal,
 };
-use crate::{go::size::human_bytes, print::counted};
+use oxetcd_gotext::words::{counted, human_bytes};
 use std::collections::BTreeSet;
 
 const QUOTA: &str = "etcd_server_quota_backend_bytes";
@@ -60,7 +60,7 @@ fn corrupt(cluster: &Cluster, id: u64, kind: &str, report: &mut Report) {
     finding
         .evidence(alarm_text(cluster, id, kind))
         .note("Find the member whose hash differs from the majority:")
-        .run(cluster.command("endpoint hashkv --cluster"))
+        .step(cluster.command("endpoint hashkv --cluster"))
         .note("The majority can be the wrong side, as after a restore. Save a snapshot of each side before you remove any.");
     if let Some(node) = cluster.nodes.iter().find(|node| node.id == id) {
         finding.note(format!("If that is {}:", node.name()));
@@ -77,7 +77,7 @@ fn abandoned_check(cluster: &Cluster, report: &mut Report) {
             .finding(Warning, "corruption-check-abandoned", "A corruption check did not finish, so damage may go unnoticed.")
             .evidence(format!("{} gave up a check that held back a compaction", node.name()))
             .note("Pause compactions, and compare the hashes. Under writes, add --rev with the current revision:")
-            .run(cluster.command("endpoint hashkv --cluster --command-timeout=2h"))
+            .step(cluster.command("endpoint hashkv --cluster --command-timeout=2h"))
             .note("So that the next check finishes, compact less often, shrink the store, or use faster disks.");
     }
 }
@@ -142,14 +142,14 @@ fn quota(cluster: &Cluster, alarms: &[(u64, &str)], is_intact: bool, report: &mu
     if let Some(revision) = revision {
         finding
             .note("Save the history, and discard it. Current values stay, but reads and watches of older revisions then fail.")
-            .run(compaction(cluster, revision));
+            .step(compaction(cluster, revision));
     }
     // etcd serves nothing while it defragments, so the leader goes last.
     full.sort_by_key(|node| node.is_leader());
     for node in &full {
         let Some((url, reason)) = node.url.zip(reason_to_defragment(node)) else { continue };
         if !node.is_learner() {
-            finding.note(reason).run(cluster.command_at(url, format_args!("defrag {LONG_TIMEOUT}")));
+            finding.note(reason).step(cluster.command_at(url, format_args!("defrag {LONG_TIMEOUT}")));
         } else if node.engine().is_none() {
             // Learners refuse the request. Ours need no stop: they defragment themselves if a compaction
             // leaves them full.
@@ -160,7 +160,7 @@ fn quota(cluster: &Cluster, alarms: &[(u64, &str)], is_intact: bool, report: &mu
         }
     }
     if !alarms.is_empty() {
-        finding.run(cluster.command("alarm disarm"));
+        finding.step(cluster.command("alarm disarm"));
     }
     finding.note("If that frees too little, delete keys and run doctor again, or raise --quota-backend-bytes on every member.");
     revision.is_some()
@@ -243,7 +243,7 @@ fn history(cluster: &Cluster, omits_compaction: bool, report: &mut Report) {
     if !omits_compaction {
         finding
             .note("Save the history, and discard all but its last tenth. Reads and watches of older revisions then fail.")
-            .run(compaction(cluster, (revision * 0.9) as i64));
+            .step(compaction(cluster, (revision * 0.9) as i64));
     }
     finding
         .note("If automatic compaction is off, restart one member at a time with --auto-compaction-retention=1h. If it is on,")

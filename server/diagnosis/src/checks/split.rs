@@ -11,7 +11,7 @@ use super::{
     },
     Cluster, START_TIME,
 };
-use crate::print::one_line;
+use oxetcd_gotext::words::one_line;
 
 /// One endpoint, and its views.
 struct Side<'a> {
@@ -51,7 +51,7 @@ pub(super) fn check(cluster: &Cluster, report: &mut Report) -> bool {
         .note("Stop the clients that write, and save every side:");
     for (number, side) in (1..).zip(&sides) {
         let arguments = format!("snapshot save side-{number}-{:.0}.db", evidence.now_s);
-        finding.run(cluster.command_at(&side.probe.url, arguments));
+        finding.step(cluster.command_at(&side.probe.url, arguments));
     }
     finding
         .note("Compare the files with etcdutl export, and choose the side to keep. Stop the other members, and keep their data")

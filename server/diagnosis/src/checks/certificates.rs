@@ -11,10 +11,11 @@ use super::{
     },
     Cluster,
 };
-use jiff::Timestamp;
+use crate::certificates::{Lapse, issuer, lapse};
 use oxetcd_tls::Expiry;
+use std::ops::RangeInclusive;
 
-const DAY_S: f64 = 86_400.0;
+const DAY_S: i64 = 86_400;
 const EXPIRY: &str = "oxetcd_tls_certificate_expiry_timestamp_seconds";
 const PEER_FLAGS: [&str; 3] = ["peer-cert-file", "peer-client-cert-file", "peer-trusted-ca-file"];
 
@@ -32,10 +33,9 @@ pub(super) fn check(cluster: &Cluster, report: &mut Report) {
         for certificate in chain {
             judge(cluster, place, certificate, report);
         }
-        // A bundle may hold unrelated CAs, and the old one beside its renewal.
-        let (Some((path, bundle)), Some(top)) = (&evidence.ca_file, chain.last()) else { continue };
-        let issuers = bundle.iter().filter(|authority| authority.subject == top.issuer);
-        if let Some(issuer) = issuers.max_by_key(|issuer| issuer.not_after_s) {
+        if let Some((path, bundle)) = &evidence.ca_file
+            && let Some(issuer) = issuer(bundle, chain)
+        {
             judge(cluster, path, issuer, report);
         }
     }
@@ -44,7 +44,7 @@ pub(super) fn check(cluster: &Cluster, report: &mut Report) {
         for flag in PEER_FLAGS {
             let not_after_s = metrics.sum(EXPIRY, &format!("flag=\"{flag}\""));
             if not_after_s > 0.0 {
-                judge_date(cluster, &format!("{}: --{flag}", node.name()), not_after_s as i64, report);
+                judge_date(cluster, &format!("{}: --{flag}", node.name()), 0..=not_after_s as i64, report);
             }
         }
     }
@@ -56,18 +56,20 @@ fn expired(report: &mut Report) -> &mut Finding {
 
 fn judge(cluster: &Cluster, place: &str, certificate: &Expiry, report: &mut Report) {
     let name = format!("{place}: CN={}", certificate.common_name);
-    judge_date(cluster, &name, certificate.not_after_s, report);
+    judge_date(cluster, &name, certificate.not_before_s..=certificate.not_after_s, report);
 }
 
-fn judge_date(cluster: &Cluster, name: &str, not_after_s: i64, report: &mut Report) {
-    let left_s = not_after_s as f64 - cluster.evidence.now_s;
-    let finding = match left_s {
-        _ if left_s > cluster.limits.cert_expiry_s => return,
-        ..DAY_S => expired(report),
-        _ => report.finding(Warning, "certificate", "Certificates expire soon."),
+fn judge_date(cluster: &Cluster, name: &str, validity_s: RangeInclusive<i64>, report: &mut Report) {
+    let now_s = cluster.evidence.now_s as i64;
+    let (finding, period) = match lapse(validity_s, now_s, cluster.limits.cert_expiry_s as i64) {
+        None => return,
+        Some(Lapse::ExpiresSoon(end)) if end.as_second() - now_s >= DAY_S => {
+            (report.finding(Warning, "certificate", "Certificates expire soon."), format!("until {end}"))
+        }
+        Some(Lapse::ExpiresSoon(end) | Lapse::Expired(end)) => (expired(report), format!("until {end}")),
+        Some(Lapse::NotYetValid(start)) => (expired(report), format!("only from {start}; check the clocks")),
     };
-    let end = Timestamp::from_second(not_after_s).unwrap_or(Timestamp::MAX);
-    advise(cluster, finding.evidence(format!("{name} is valid until {end}")));
+    advise(cluster, finding.evidence(format!("{name} is valid {period}")));
 }
 
 fn advise(cluster: &Cluster, finding: &mut Finding) {

@@ -33,10 +33,24 @@ const RECEIVED: &str = "etcd_network_peer_received_bytes_total";
 const START_TIME: &str = "process_start_time_seconds";
 
 /// The thresholds that flags set.
-pub(super) struct Limits {
-    pub(super) archive_age_s: f64,
-    pub(super) cert_expiry_s: f64,
-    pub(super) learner_age_s: f64,
+#[derive(Clone, Copy, Debug)]
+pub struct Limits {
+    /// How long a change may wait for its upload to the archive.
+    pub archive_age_s: f64,
+    /// How long before a certificate's expiry the warnings begin.
+    pub cert_expiry_s: f64,
+    /// How long a learner that has caught up may wait for its promotion.
+    pub learner_age_s: f64,
+}
+
+impl Default for Limits {
+    fn default() -> Self {
+        Limits {
+            archive_age_s: 300.0,
+            cert_expiry_s: crate::certificates::NOTICE_S as f64,
+            learner_age_s: 300.0,
+        }
+    }
 }
 
 /// The input of every check.
