@@ -5,7 +5,7 @@ use crate::{
     bench::{Figure, Table},
     command,
     dial::connect,
-    relay::{Link, Relay},
+    link::{Link, Traffic},
     target::{Source, Target},
 };
 use anyhow::{Context, Result, ensure};
@@ -93,7 +93,7 @@ impl Column<'_> {
     fn far_apart(&mut self) -> Result<()> {
         let target = Target::start(self.source, None, 3, |member, _| {
             let _entered = self.runtime.enter();
-            member.peer_relay = Some(Relay::start(member.peer, FAR_LINK)?.address);
+            member.peer_relay = Some(Traffic::start(member.peer, FAR_LINK).0);
             Ok(())
         })?;
         let leader = self.run(target.connect())?;

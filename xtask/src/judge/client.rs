@@ -7,7 +7,7 @@ use super::{
     verdict::Failure,
     work::Caller,
 };
-use crate::relay::Relay;
+use crate::link::Traffic;
 use anyhow::Result;
 use futures::{StreamExt, stream};
 use oxetcd_api::etcdserverpb::{
@@ -47,13 +47,13 @@ impl Client {
 
     /// Carries out a plan, and returns what went wrong.
     pub(super) async fn follow(self, plan: &Plan, member: SocketAddr) -> Result<Vec<Failure>> {
-        let relay = Relay::start(member, plan.link)?;
+        let (address, traffic) = Traffic::start(member, plan.link);
         // As in Go, a stream that is not read does not block the others.
-        let channel = Endpoint::from_shared(format!("http://{}", relay.address))?
+        let channel = Endpoint::from_shared(format!("http://{address}"))?
             .initial_connection_window_size(1 << 30)
             .initial_stream_window_size(plan.window_bytes)
             .connect_lazy();
-        let gateway = plan.is_json.then(|| Gateway::new(relay.address));
+        let gateway = plan.is_json.then(|| Gateway::new(address));
         let caller = Caller { plan, channel, gateway, stopped_until: OnceLock::new() };
         let is_done = Cell::new(false);
         let calls = async {
@@ -67,11 +67,11 @@ impl Client {
                 self.note(data::fill(plan, &self.direct).await);
             }
         };
-        let pause = async { self.note(self.pause(&caller, &relay, &is_done).await) };
+        let pause = async { self.note(self.pause(&caller, &traffic, &is_done).await) };
         let work = async {
             tokio::select! {
                 _ = async { tokio::join!(calls, writes, pause) } => Ok(()),
-                stuck = stall(plan, &relay) => Err(stuck),
+                stuck = stall(plan, &traffic) => Err(stuck),
             }
         };
         self.note(self.with_lease(&caller.channel, plan.ttl_s(), work).await);
@@ -134,15 +134,20 @@ impl Client {
     }
 
     /// Stops the link or the reader in mid-transfer, and compacts.
-    async fn pause(&self, caller: &Caller<'_>, relay: &Relay, is_done: &Cell<bool>) -> Result<(), Status> {
+    async fn pause(
+        &self,
+        caller: &Caller<'_>,
+        traffic: &Traffic,
+        is_done: &Cell<bool>,
+    ) -> Result<(), Status> {
         let Some(pause) = caller.plan.pause else { return Ok(()) };
-        while relay.moved_bytes() < pause.after_bytes && !is_done.get() {
+        while traffic.moved_bytes() < pause.after_bytes && !is_done.get() {
             sleep(Duration::from_millis(5)).await;
         }
         let now = Instant::now();
         let length = Duration::from_secs(pause.seconds);
         self.pause.set(Some((now, length)));
-        let stopped_until = if pause.is_reader { &caller.stopped_until } else { &relay.stopped_until };
+        let stopped_until = if pause.is_reader { &caller.stopped_until } else { &traffic.stopped_until };
         stopped_until.get_or_init(|| now + length);
         let Some(physical) = pause.compaction else { return Ok(()) };
         sleep(2 * TICK).await;
@@ -160,14 +165,14 @@ impl Client {
 }
 
 /// Returns an error once the link has made no progress for `STALL_TIMEOUT` plus the planned pause.
-async fn stall(plan: &Plan, relay: &Relay) -> Status {
+async fn stall(plan: &Plan, traffic: &Traffic) -> Status {
     let limit = STALL_TIMEOUT + Duration::from_secs(plan.pause.map_or(0, |pause| pause.seconds));
     let mut moved_bytes = 0;
     let mut moved_at = Instant::now();
     while moved_at.elapsed() < limit {
         sleep(TICK).await;
-        if relay.moved_bytes() > moved_bytes + PROGRESS_BYTES {
-            (moved_bytes, moved_at) = (relay.moved_bytes(), Instant::now());
+        if traffic.moved_bytes() > moved_bytes + PROGRESS_BYTES {
+            (moved_bytes, moved_at) = (traffic.moved_bytes(), Instant::now());
         }
     }
     Status::deadline_exceeded(format!("no progress for {limit:?}"))

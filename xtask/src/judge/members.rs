@@ -1,7 +1,7 @@
 //! The members of one side, with relays between them.
 
 use super::scenario::Scenario;
-use crate::{relay::Relay, target};
+use crate::{link::Traffic, target};
 use anyhow::Result;
 use oxetcd_testkit::{Member, start_cluster};
 use std::{net::SocketAddr, path::Path};
@@ -31,7 +31,7 @@ impl Members {
             server.env.push(("ETCD_MEMORY_BUDGET_BYTES", scenario.budget_bytes.to_string()));
             server.flags.push(format!("--max-request-bytes={}", scenario.max_request_bytes));
             if let Some(link) = scenario.peers {
-                server.peer_relay = Some(Relay::start(server.peer, link)?.address);
+                server.peer_relay = Some(Traffic::start(server.peer, link).0);
                 // A busy machine must not cause an election.
                 server.flags.push("--election-timeout=3000".to_owned());
             }

@@ -1,7 +1,7 @@
 //! A random scenario, generated from a seed: its members, links, clients and pauses.
 
 use super::data;
-use crate::relay::Link;
+use crate::link::Link;
 use fastrand::Rng;
 use std::fmt;
 

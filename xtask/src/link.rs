@@ -1,9 +1,11 @@
-//! A network path on loopback: a TCP relay with a rate, a delay and bounded buffers, which can be stopped.
+//! A slow network path on loopback: the test kit's relay with a rate, a delay and bounded buffers.
 
 use futures::future::pending;
+use oxetcd_testkit::relay::{Connection, Pipe, Relay};
+use rustix::net::sockopt::{set_socket_recv_buffer_size, set_socket_send_buffer_size};
 use std::{
     fmt, io,
-    net::{Ipv4Addr, SocketAddr},
+    net::SocketAddr,
     sync::{
         Arc, OnceLock,
         atomic::{AtomicUsize, Ordering::Relaxed},
@@ -12,10 +14,6 @@ use std::{
 };
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
-    net::{
-        TcpSocket, TcpStream,
-        tcp::{ReadHalf, WriteHalf},
-    },
     sync::{Mutex, Semaphore, mpsc},
     time::{Instant, sleep_until},
 };
@@ -40,9 +38,8 @@ impl fmt::Display for Link {
     }
 }
 
-/// Runs as long as the runtime does.
-pub(crate) struct Relay {
-    pub(crate) address: SocketAddr,
+/// The traffic over one [`Link`].
+pub(crate) struct Traffic {
     /// Once set, nothing is delivered until then.
     pub(crate) stopped_until: OnceLock<Instant>,
     link: Link,
@@ -51,25 +48,24 @@ pub(crate) struct Relay {
     busy_until: [Mutex<Instant>; 2],
 }
 
-impl Relay {
-    pub(crate) fn start(server: SocketAddr, link: Link) -> io::Result<Arc<Relay>> {
-        let socket = socket()?;
-        socket.bind((Ipv4Addr::LOCALHOST, 0).into())?;
-        let listener = socket.listen(128)?;
-        let relay = Arc::new(Relay {
-            address: listener.local_addr()?,
+impl Traffic {
+    /// Starts a relay to `server` that runs as long as the runtime does, and returns its address.
+    pub(crate) fn start(server: SocketAddr, link: Link) -> (SocketAddr, Arc<Traffic>) {
+        let traffic = Arc::new(Traffic {
             stopped_until: OnceLock::new(),
             link,
             moved_bytes: AtomicUsize::new(0),
             busy_until: [Instant::now(); 2].map(Mutex::new),
         });
-        let shared = relay.clone();
+        let shared = traffic.clone();
+        let relay = Relay::start(move |connection| shared.clone().serve(connection));
+        relay.set_target(server);
+        let address = relay.address();
         tokio::spawn(async move {
-            while let Ok((near, _)) = listener.accept().await {
-                tokio::spawn(shared.clone().connect(near, server));
-            }
+            let _relay = relay;
+            pending::<()>().await;
         });
-        Ok(relay)
+        (address, traffic)
     }
 
     /// The bytes relayed so far, in both directions.
@@ -77,17 +73,16 @@ impl Relay {
         self.moved_bytes.load(Relaxed)
     }
 
-    async fn connect(self: Arc<Self>, mut near: TcpStream, server: SocketAddr) -> io::Result<()> {
-        let mut far = socket()?.connect(server).await?;
-        near.set_nodelay(true)?;
-        far.set_nodelay(true)?;
-        let near = near.split();
-        let far = far.split();
-        let (up, down) = tokio::join!(self.carry(0, near.0, far.1), self.carry(1, far.0, near.1));
-        up.and(down)
+    async fn serve(self: Arc<Self>, connection: Connection) {
+        if let Ok((requests, responses)) = connection.dial().await {
+            // A failed socket shows at the client.
+            let _ = tokio::join!(self.carry(0, requests), self.carry(1, responses));
+        }
     }
 
-    async fn carry(&self, direction: usize, mut from: ReadHalf<'_>, mut to: WriteHalf<'_>) -> io::Result<()> {
+    async fn carry(&self, direction: usize, Pipe { mut from, mut to }: Pipe) -> io::Result<()> {
+        set_socket_recv_buffer_size(from.as_ref(), BUFFER_BYTES)?;
+        set_socket_send_buffer_size(to.as_ref(), BUFFER_BYTES)?;
         let Link { bytes_per_s, rtt_ms } = self.link;
         let delay = Duration::from_millis(rtt_ms as u64 / 2);
         let room = &Semaphore::new(BUFFER_BYTES + bytes_per_s * rtt_ms / 2000);
@@ -124,11 +119,4 @@ async fn wait_until(time: Instant) {
     if time > Instant::now() {
         sleep_until(time).await;
     }
-}
-
-fn socket() -> io::Result<TcpSocket> {
-    let socket = TcpSocket::new_v4()?;
-    socket.set_recv_buffer_size(BUFFER_BYTES as u32)?;
-    socket.set_send_buffer_size(BUFFER_BYTES as u32)?;
-    Ok(socket)
 }
