@@ -2,8 +2,10 @@
 
 use crate::{Result, committed::Committed};
 use oxetcd_api::{etcdserverpb::RangeRequest, mvccpb::KeyValue};
-use oxetcd_mvcc::internal::UnpinnedRange;
+use oxetcd_mvcc::{RangeReader, Work};
 use std::{fmt, iter::FusedIterator, sync::Arc, vec};
+
+const PAGE_BYTES: usize = 1 << 20;
 
 /// The keys of a range at one revision; see [`Db::iter`](crate::Db::iter).
 ///
@@ -16,16 +18,17 @@ pub struct Iter {
     revision: i64,
     page: vec::IntoIter<KeyValue>,
     /// `None` after the last item.
-    rest: Option<UnpinnedRange>,
+    rest: Option<RangeReader>,
 }
 
 impl Iter {
     /// Reads the first page at once, so that no compaction overtakes a short range.
     pub(crate) fn new(committed: &Arc<Committed>, request: &RangeRequest) -> Result<Self> {
         committed.read(request, |store, request, _| {
-            let mut rest = UnpinnedRange::new(store, request)?;
-            let page = rest.next_part(store)?.decode()?.into_iter();
-            Ok(Iter { committed: committed.clone(), revision: request.revision, page, rest: Some(rest) })
+            let mut rest = store.reader(request, &Work::unlimited())?;
+            let page = next_page(&mut rest)?;
+            let rest = Some(rest.unpinned().detached());
+            Ok(Iter { committed: committed.clone(), revision: request.revision, page, rest })
         })
     }
 
@@ -33,6 +36,10 @@ impl Iter {
     pub fn revision(&self) -> i64 {
         self.revision
     }
+}
+
+fn next_page(reader: &mut RangeReader) -> Result<vec::IntoIter<KeyValue>> {
+    Ok(reader.next_part_within(PAGE_BYTES, &|| {})?.unwrap_or_default().decode()?.into_iter())
 }
 
 impl Iterator for Iter {
@@ -44,8 +51,8 @@ impl Iterator for Iter {
                 return Some(Ok(kv));
             }
             let mut rest = self.rest.take().filter(|rest| !rest.is_finished())?;
-            match self.committed.with(|store| Ok(rest.next_part(store)?.decode()?)) {
-                Ok(page) => self.page = page.into_iter(),
+            match self.committed.with(|_| next_page(&mut rest)) {
+                Ok(page) => self.page = page,
                 Err(error) => return Some(Err(error)),
             }
             self.rest = Some(rest);

@@ -2,7 +2,7 @@
 //!
 //! The messages are exactly etcd's, because clients match on them.
 
-use crate::range::options::{Filters, is_default_order};
+use crate::range::{Filters, is_default_order};
 use oxetcd_api::etcdserverpb::{
     DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest,
     range_request::{SortOrder, SortTarget},

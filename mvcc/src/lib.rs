@@ -4,11 +4,11 @@
 //
 // | Module | Job |
 // |---|---|
-// | `error`, `lease`, `work` | errors, the interface to leases, and the budget of a read |
+// | `error`, `work` | errors; the budget and the pauses of a read |
 // | `index` | the key index in memory |
 // | `record` | the encoding of records, and reading them from the engine |
-// | `store` | the handle, and the state that its clones share |
-// | `range` | range requests: filters, sorts, and responses in parts |
+// | `store` | the handle and its model: revisions, pins, and the state that its clones share |
+// | `range` | range requests, and the incremental reader |
 // | `check`, `txn` | validation of requests; puts, deletions and transactions |
 // | `events`, `hash` | past events for watchers; hashes for corruption checks |
 // | `compaction` | removal of superseded versions |
@@ -24,7 +24,6 @@ mod events;
 mod hash;
 mod index;
 mod index_cache;
-mod lease;
 mod open;
 mod range;
 mod record;
@@ -35,19 +34,15 @@ mod work;
 pub use compaction::{Compaction, Progress};
 pub use error::{Error, Result};
 pub use events::HistoryLimit;
-pub use lease::{LeaseBinding, NoLeases};
 pub use range::RangeResult;
-pub use range::reader::RangeReader;
-pub use range::stream::{PageEnd, RangePage, RangeStream};
+pub use range::reader::{PageEnd, RangePage, RangeReader};
 pub use record::encoded::EncodedKvs;
-pub use store::Store;
-pub use store::pins::Pin;
 pub use store::recent_hashes::KeyValueHash;
-pub use txn::Ranges;
+pub use store::{Pin, Store};
 pub use txn::deferred::DeferredRanges;
-pub use txn::read_only::TxnReader;
-pub use txn::write::WriteTxn;
-pub use work::Budget;
+pub use txn::write::{LeaseBinding, NoLeases, WriteTxn};
+pub use txn::{Ranges, TxnReader};
+pub use work::{Budget, Work};
 
 /// What our other crates need of this one. It has no stable API.
 #[doc(hidden)]
@@ -56,7 +51,7 @@ pub mod internal {
         compaction::marks::finished_compaction,
         events::previous::PreviousReader,
         open::load::IndexBuilder,
-        range::{options::needs_sort, sort::size::SortSize, stream::UnpinnedRange},
+        range::{needs_sort, sort::SortSize},
         store::recent_hashes::HashPair,
         txn::prefetch::Prefetch,
     };

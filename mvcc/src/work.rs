@@ -45,6 +45,22 @@ impl Budget {
     pub const fn without_blocking(self) -> Self {
         Budget { may_block: false, ..self }
     }
+
+    /// Runs `read`, which must count itself as the given [`Work`]. Returns `None`, and drops what `read` has
+    /// returned, if this budget does not suffice.
+    ///
+    /// # Errors
+    /// Those of `read`.
+    pub fn attempt<T>(self, read: impl FnOnce(&Work<'_>) -> Result<T>) -> Result<Option<T>> {
+        let work =
+            Work { left: Cell::new(self.steps), records_left: Cell::new(self.records_max), pause: &|| {} };
+        let result = if self.may_block {
+            Some(read(&work))
+        } else {
+            oxetcd_storage::internal::without_blocking(|| read(&work))
+        };
+        if work.is_spent() { Ok(None) } else { result.transpose() }
+    }
 }
 
 /// Steps for copying `len` bytes.
@@ -52,8 +68,9 @@ pub(crate) fn copy_steps(len: usize) -> usize {
     len / STEP_BYTES
 }
 
-/// The remaining budget of one read, and the function that it calls between batches.
-pub(crate) struct Work<'a> {
+/// How one read shares its thread: it runs to its end, [pauses](Work::paced) between batches, or
+/// [gives up](Budget::attempt) after a budget.
+pub struct Work<'a> {
     /// Steps left; 0 once the budget is spent.
     left: Cell<usize>,
     records_left: Cell<usize>,
@@ -62,28 +79,13 @@ pub(crate) struct Work<'a> {
 
 impl<'a> Work<'a> {
     /// Neither a budget nor pauses.
-    pub(crate) fn unlimited() -> Self {
+    pub fn unlimited() -> Self {
         Work::paced(&|| {})
     }
 
     /// No budget; `pause` is called between batches, with no lock held.
-    pub(crate) fn paced(pause: &'a dyn Fn()) -> Self {
+    pub fn paced(pause: &'a dyn Fn()) -> Self {
         Work { left: Cell::new(usize::MAX), records_left: Cell::new(usize::MAX), pause }
-    }
-
-    /// Runs `read` within `budget`; `None` if that does not suffice.
-    pub(crate) fn attempt<T>(budget: Budget, read: impl FnOnce(&Work<'_>) -> Result<T>) -> Result<Option<T>> {
-        let work = Work {
-            left: Cell::new(budget.steps),
-            records_left: Cell::new(budget.records_max),
-            pause: &|| {},
-        };
-        let result = if budget.may_block {
-            Some(read(&work))
-        } else {
-            oxetcd_storage::internal::without_blocking(|| read(&work))
-        };
-        if work.is_spent() { Ok(None) } else { result.transpose() }
     }
 
     pub(crate) fn is_spent(&self) -> bool {

@@ -1,7 +1,7 @@
 //! Checks a store's reads of events, and its streamed ranges.
 
 use super::model::{Model, Refusal};
-use crate::{HistoryLimit, RangeStream, Result, Store, check};
+use crate::{HistoryLimit, RangeReader, Result, Store, check};
 use oxetcd_api::{
     Event, EventBatch, EventKind, KeyRange,
     etcdserverpb::{RangeRequest, RangeResponse, ResponseHeader},
@@ -111,12 +111,12 @@ impl Reads<'_> {
 
     fn pages(
         &self,
-        mut stream: RangeStream,
+        mut stream: RangeReader,
         keys: usize,
         is_sorted: bool,
     ) -> Check<Result<RangeResponse, Refusal>> {
-        let pin = self.store.pin(stream.read_revision());
-        let measured = answer(pin.and_then(|pin| stream.measure(&pin, &|| {})))?;
+        let measured = answer(stream.clone().measured(&crate::Work::unlimited()))?;
+        let measured = measured.map(|reader| Some((reader.remaining_len(), reader.totals())));
         let mut kvs = Vec::new();
         let mut bytes = 0;
         loop {

@@ -2,10 +2,7 @@
 
 use crate::{
     Pin, Result, Store,
-    record::{
-        fetch::{self, FETCH_RECORDS},
-        gather::{self, Location},
-    },
+    record::fetch::{self, FETCH_RECORDS, Location},
     work::Work,
 };
 use bytes::Bytes;
@@ -59,7 +56,7 @@ impl PreviousReader {
 
     /// Whether a compaction waits for this reader.
     pub fn holds_back_compaction(&self) -> bool {
-        self.store.compacted() > self.pin.revision()
+        self.pin.holds_back_compaction()
     }
 
     /// As [`Store::previous`] for each of `events`, in one pass over the engine. `pause` is called between
@@ -79,7 +76,7 @@ impl PreviousReader {
         // Each record gets its own allocation: an event that a slow watcher holds must not keep the values of
         // others.
         let mut records = vec![None; events.len()];
-        gather::visit(&self.store.shared.buffer, wanted, &work, |at, record| {
+        fetch::visit(&self.store.shared.buffer, wanted, &work, |at, record| {
             records[at] = Some(Bytes::copy_from_slice(record));
             Ok(())
         })?;

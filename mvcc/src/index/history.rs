@@ -7,7 +7,7 @@ use oxetcd_api::Revision;
 use std::num::NonZeroI64;
 
 /// A live version of a key: its record's revision, and the record's fields that the index holds.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct KeyVersion {
     pub(crate) revision: Revision,
     /// `create_revision` of the record.

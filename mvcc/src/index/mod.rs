@@ -11,7 +11,6 @@ pub(crate) mod history;
 mod key;
 pub(crate) mod leaf;
 pub(crate) mod span;
-pub(crate) mod summary;
 pub(crate) mod tree;
 pub(crate) mod version_log;
 mod walk;

@@ -7,9 +7,8 @@
 use super::{
     Index,
     history::{At, KeyVersion},
-    leaf::{KeyRef, LEAF_KEYS, Leaf},
+    leaf::{KeyRef, LEAF_KEYS, Leaf, Summary},
     span::Span,
-    summary::Summary,
     tree::Tree,
 };
 use crate::work::Work;

@@ -61,13 +61,15 @@ impl EncodedKvs {
         self.len += other.len;
     }
 
+    /// Wraps `chunks`, and counts their records.
+    pub(crate) fn of_chunks(chunks: Vec<Bytes>) -> Self {
+        let kvs = EncodedKvs { chunks, len: 0 };
+        EncodedKvs { len: kvs.records().count(), ..kvs }
+    }
+
     /// Splits into one `EncodedKvs` per chunk.
-    pub(crate) fn into_pieces(self) -> impl Iterator<Item = EncodedKvs> + Send {
-        self.chunks.into_iter().map(|chunk| {
-            let mut piece = EncodedKvs { chunks: vec![chunk], len: 0 };
-            piece.len = piece.records().count();
-            piece
-        })
+    pub(crate) fn into_pieces(self) -> impl Iterator<Item = EncodedKvs> {
+        self.chunks.into_iter().map(|chunk| EncodedKvs::of_chunks(vec![chunk]))
     }
 
     /// Bytes of all chunks.

@@ -5,7 +5,7 @@
 
 use super::{
     encoded::{Encoder, framed_len},
-    gather::{self, Location},
+    fetch::{self, Location},
 };
 use crate::{
     EncodedKvs, Result,
@@ -49,7 +49,7 @@ impl KeysOnly {
             return Ok(kvs);
         }
         let mut leases = vec![0; self.len];
-        gather::visit(buffer, self.leased, work, |at, stored| {
+        fetch::visit(buffer, self.leased, work, |at, stored| {
             leases[at] = record::fields(stored)?.lease;
             Ok(())
         })?;
@@ -87,7 +87,7 @@ pub(crate) fn measure_leased(
     work: &Work<'_>,
     mut add: impl FnMut(usize),
 ) -> Result<()> {
-    gather::visit(buffer, leased, work, |meta_len, stored| {
+    fetch::visit(buffer, leased, work, |meta_len, stored| {
         add(framed_len(meta_len + record::number_len(record::fields(stored)?.lease)));
         Ok(())
     })

@@ -4,15 +4,12 @@
 //! values omitted. These bytes are hashed and sent to watchers unchanged, so they are encoded once, into a
 //! buffer that also holds the record's revision. Decoding borrows single fields and copies nothing.
 //!
-//! The submodules read records from the engine: `fetch` by revision, `scan` in revision order, and `gather`
-//! in any order. `part` decides how many are gathered at once, `keys_only` leaves their values out, and
-//! `encoded` holds them as a response.
+//! The submodules read records from the engine: `fetch` by revision, and `scan` in revision order.
+//! `keys_only` leaves their values out, and `encoded` holds them as a response.
 
 pub(crate) mod encoded;
 pub(crate) mod fetch;
-pub(crate) mod gather;
 pub(crate) mod keys_only;
-pub(crate) mod part;
 pub(crate) mod scan;
 
 use crate::{Error, Result, index::leaf::KeyRef};

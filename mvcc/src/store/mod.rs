@@ -1,18 +1,41 @@
-//! The store handle, shared between one writer and many readers.
+//! The store: its handle, and the state that one writer and many readers share.
+//!
+//! The engine holds *records*, each under the revision of the change that made it. The [`Index`] maps each key
+//! to the revisions of its records. Two numbers say which revisions exist:
+//!
+//! ```text
+//!     removed    |  pinned   |        readable        |  being written
+//!   -------------+-----------+------------------------+----------------> revisions
+//!           oldest pin   compacted                 current
+//! ```
+//!
+//! * **The writer** adds records and index entries under `current + 1`, and then [publishes](Shared::publish)
+//!   that revision. Readers ignore versions above the revision that they read, so a transaction appears all at
+//!   once, and neither side waits for the other.
+//! * **A compaction** raises `compacted`, which takes effect at once: no new read can start below it. It
+//!   removes the superseded records later, when no earlier reader has a [`Pin`] below it.
+//! * **A reader** of several records pins its revision. A reader of one record takes no pin, and checks
+//!   afterwards that `compacted` has not passed its revision.
+//!
+//! Nothing else ever removes or changes a record. So the engine needs no read transactions, and a read of any
+//! length needs only its revision and its pin to stay consistent.
+//!
+//! Each family of operations is implemented beside its algorithm. `lib.rs` lists those modules.
 
-pub(crate) mod pins;
 pub(crate) mod recent_hashes;
 
-use crate::{Error, KeyValueHash, Pin, Result, index::Index, record::part};
+use crate::{Error, KeyValueHash, Result, index::Index, record::fetch};
 use bytes::Bytes;
 use oxetcd_api::Revision;
 use oxetcd_storage::{Buffer, Step, Table};
 use parking_lot::Mutex;
-use pins::Pins;
 use recent_hashes::Hashes;
-use std::sync::{
-    Arc, OnceLock,
-    atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering},
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering},
+    },
 };
 
 /// A multi-version key-value store over a write buffer. Clones are handles to the same store.
@@ -62,7 +85,7 @@ impl Store {
     /// less, in inverse proportion to their length, but 256 records or 4 MiB if `bytes` allows that.
     #[doc(hidden)]
     pub fn set_part_bytes(&self, bytes: usize) {
-        self.shared.set_part_bytes(bytes.max(crate::record::part::SMALL_BYTES));
+        self.shared.part_bytes.store(bytes.max(fetch::SMALL_BYTES), Ordering::Relaxed);
     }
 
     /// Number of live keys.
@@ -101,6 +124,44 @@ impl Store {
     pub fn compaction_hashes(&self) -> Vec<KeyValueHash> {
         self.shared.hashes.all()
     }
+
+    /// The revision of the marker that the last restore with `--bump-revision` left, if the store holds one.
+    pub fn bump_revision(&self) -> Option<i64> {
+        self.shared.bump_revision()
+    }
+
+    /// Rewrites a bump marker that an earlier release of this crate compacted away, so that hashes equal
+    /// etcd's again. Returns `false` and changes nothing if the store has a marker, or if `revision` is in
+    /// use or not compacted.
+    ///
+    /// # Errors
+    /// [`Error::Storage`](crate::Error::Storage).
+    #[doc(hidden)]
+    pub fn restore_bump_marker(&self, step: &Step<'_>, revision: i64) -> Result<bool> {
+        let rev_key = Revision::new(revision, 0).to_bytes();
+        let restores = (1..=self.compacted()).contains(&revision)
+            && step.buffer().get(Table::Key, &rev_key)?.is_none()
+            && self.shared.bump.set(revision).is_ok();
+        if restores {
+            // Invalidates the index cache: a start from the cache reads only newer records, and would miss
+            // the marker.
+            if let Some(engine) = step.buffer().engine().resumable() {
+                let _token = self.shared.drift.lock();
+                engine.set_token(None)?;
+            }
+            step.put(Table::Key, Bytes::copy_from_slice(&rev_key), Bytes::new());
+        }
+        Ok(restores)
+    }
+}
+
+/// Whether a record of the key table is a *bump marker*: the empty record that a restore with
+/// `--bump-revision` writes to raise the revision. All other records hold at least a key.
+///
+/// etcd indexes it as a put of the empty key, which no request can name. So the newest marker survives every
+/// compaction and counts in every hash. Here it stays out of the index, and the store remembers its revision.
+pub(crate) fn is_bump_marker(record: &[u8]) -> bool {
+    record.is_empty()
 }
 
 /// The ways in which the index may differ from the stored records. They decide whether the index can be
@@ -154,7 +215,7 @@ impl Shared {
             bump: bump.map(OnceLock::from).unwrap_or_default(),
             put_bytes: AtomicU64::new(0),
             current: AtomicI64::new(current),
-            part_bytes: AtomicUsize::new(part::LARGE_BYTES),
+            part_bytes: AtomicUsize::new(fetch::LARGE_BYTES),
         }
     }
 
@@ -167,8 +228,8 @@ impl Shared {
         self.part_bytes.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn set_part_bytes(&self, bytes: usize) {
-        self.part_bytes.store(bytes, Ordering::Relaxed);
+    pub(crate) fn bump_revision(&self) -> Option<i64> {
+        self.bump.get().copied()
     }
 
     /// Pins the current revision.
@@ -188,49 +249,117 @@ impl Shared {
     }
 }
 
-// The bump marker: the empty record that a restore with `--bump-revision` writes to raise the revision.
-//
-// etcd indexes it as a put of the empty key, which no request can name. So the newest marker survives every
-// compaction and counts in every hash. Here it stays out of the index, and the store remembers its revision.
-
-/// Whether a record of the key table is a bump marker. All others hold at least a key.
-pub(crate) fn is_bump_marker(record: &[u8]) -> bool {
-    record.is_empty()
+/// The compacted revision, and the revisions pinned.
+pub(crate) struct Pins {
+    compacted: AtomicI64,
+    pinned: Mutex<BTreeMap<i64, usize>>,
 }
 
-impl Shared {
-    pub(crate) fn bump_revision(&self) -> Option<i64> {
-        self.bump.get().copied()
-    }
-}
-
-impl Store {
-    /// The revision of the marker that the last restore with `--bump-revision` left, if the store holds one.
-    pub fn bump_revision(&self) -> Option<i64> {
-        self.shared.bump_revision()
+impl Pins {
+    pub(crate) fn new(compacted: i64) -> Arc<Self> {
+        Arc::new(Pins { compacted: AtomicI64::new(compacted), pinned: Mutex::default() })
     }
 
-    /// Rewrites a bump marker that an earlier release of this crate compacted away, so that hashes equal
-    /// etcd's again. Returns `false` and changes nothing if the store has a marker, or if `revision` is in
-    /// use or not compacted.
-    ///
-    /// # Errors
-    /// [`Error::Storage`](crate::Error::Storage).
-    #[doc(hidden)]
-    pub fn restore_bump_marker(&self, step: &Step<'_>, revision: i64) -> Result<bool> {
-        let rev_key = Revision::new(revision, 0).to_bytes();
-        let restores = (1..=self.compacted()).contains(&revision)
-            && step.buffer().get(Table::Key, &rev_key)?.is_none()
-            && self.shared.bump.set(revision).is_ok();
-        if restores {
-            // Invalidates the index cache: a start from the cache reads only newer records, and would miss
-            // the marker.
-            if let Some(engine) = step.buffer().engine().resumable() {
-                let _token = self.shared.drift.lock();
-                engine.set_token(None)?;
-            }
-            step.put(Table::Key, Bytes::copy_from_slice(&rev_key), Bytes::new());
+    /// The revision of the last compaction, -1 if there was none.
+    pub(crate) fn compacted(&self) -> i64 {
+        self.compacted.load(Ordering::Acquire)
+    }
+
+    /// Marks everything below `revision` as compacted. It must not decrease.
+    pub(crate) fn compact(&self, revision: i64) {
+        // The lock orders this against `pin`: a reader either has its pin already, or sees the new revision.
+        // Otherwise it could pin a revision whose records are being deleted.
+        let _pinned = self.pinned.lock();
+        assert!(revision >= self.compacted(), "the compacted revision never falls");
+        self.compacted.store(revision, Ordering::Release);
+    }
+
+    /// Pins `revision`; `None` when it is compacted.
+    pub(crate) fn pin(self: &Arc<Self>, revision: i64) -> Option<Pin> {
+        let mut pinned = self.pinned.lock();
+        if revision < self.compacted() {
+            return None;
         }
-        Ok(restores)
+        *pinned.entry(revision).or_insert(0) += 1;
+        Some(Pin { pins: self.clone(), revision })
+    }
+
+    /// Pins the oldest revision that is not compacted.
+    pub(crate) fn pin_oldest(self: &Arc<Self>) -> Pin {
+        let mut pinned = self.pinned.lock();
+        let revision = self.compacted();
+        *pinned.entry(revision).or_insert(0) += 1;
+        Pin { pins: self.clone(), revision }
+    }
+
+    /// Pins all changes from `revision` on, which also holds back a compaction at `revision` itself. `None`
+    /// if some are already compacted.
+    pub(crate) fn pin_from(self: &Arc<Self>, revision: i64) -> Option<Pin> {
+        let mut pinned = self.pinned.lock();
+        let compacted = self.compacted();
+        if revision < compacted {
+            return None;
+        }
+        // A compaction at `revision` removes the tombstones of that revision, so the pin is one lower. It
+        // cannot be lower than a compaction that is already scheduled.
+        let revision = compacted.max(revision - 1);
+        *pinned.entry(revision).or_insert(0) += 1;
+        Some(Pin { pins: self.clone(), revision })
+    }
+
+    /// Whether a revision below `revision` is pinned.
+    pub(crate) fn any_below(&self, revision: i64) -> bool {
+        self.pinned.lock().first_key_value().is_some_and(|(first, _)| *first < revision)
+    }
+}
+
+/// Keeps a revision readable. While it exists, later compactions are scheduled but remove nothing, so do not
+/// hold it for long.
+pub struct Pin {
+    pins: Arc<Pins>,
+    revision: i64,
+}
+
+impl Pin {
+    /// The revision that stays readable.
+    pub fn revision(&self) -> i64 {
+        self.revision
+    }
+
+    /// Whether a compaction waits for this pin.
+    pub(crate) fn holds_back_compaction(&self) -> bool {
+        self.pins.compacted() > self.revision
+    }
+}
+
+impl Drop for Pin {
+    fn drop(&mut self) {
+        let mut pinned = self.pins.pinned.lock();
+        if let Some(count) = pinned.get_mut(&self.revision) {
+            *count -= 1;
+            if *count == 0 {
+                pinned.remove(&self.revision);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pin_delays_only_compactions_above_its_revision() {
+        let pins = Pins::new(-1);
+        let five = pins.pin(5);
+        let again = pins.pin(5);
+        assert!(!pins.any_below(5) && pins.any_below(6));
+        pins.compact(7);
+        assert!(pins.pin(6).is_none() && pins.pin(7).is_some());
+        drop(five);
+        assert!(pins.any_below(7));
+        drop(again);
+        assert!(!pins.any_below(7));
+        assert_eq!(pins.pin_oldest().revision(), 7);
     }
 }

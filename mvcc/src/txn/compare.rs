@@ -5,14 +5,13 @@ use crate::{
     index::{
         Walk,
         history::KeyVersion,
+        leaf::Summary,
         span::{Span, Target},
-        summary::Summary,
     },
-    range::view::View,
+    range::View,
     record::{
         self,
-        gather::{self, Location},
-        part,
+        fetch::{self, Location},
     },
 };
 use oxetcd_api::etcdserverpb::{
@@ -86,7 +85,7 @@ fn holds(view: &View<'_>, compare: &Compare) -> Result<bool> {
                 if start.is_some() && !stored_meet(view, compare, std::mem::take(&mut wanted))? {
                     return Ok(false);
                 }
-                batch = (batch * 64).min(part::records_max(view.shared.part_bytes()));
+                batch = (batch * 64).min(fetch::records_max(view.shared.part_bytes()));
             }
         }
     }
@@ -113,7 +112,7 @@ fn holds_before(compare: &Compare) -> i64 {
 /// Whether all `wanted` records meet a comparison of value or lease.
 fn stored_meet(view: &View<'_>, compare: &Compare, wanted: Vec<(Location, ())>) -> Result<bool> {
     let mut all = true;
-    gather::visit(&view.shared.buffer, wanted, view.work, |(), stored| {
+    fetch::visit(&view.shared.buffer, wanted, view.work, |(), stored| {
         let fields = record::fields(stored)?;
         let order = match &compare.target_union {
             _ if compare.target != CompareTarget::Value as i32 => number(compare, fields.lease),

@@ -12,7 +12,8 @@
 use crate::{
     Budget, Error, Pin, RangeReader, Result, Store,
     index::{Walk, history::At, span::Target},
-    range, txn,
+    range::reader,
+    txn,
     work::Work,
 };
 use oxetcd_api::etcdserverpb::{
@@ -73,7 +74,7 @@ impl Store {
             }
             oldest = if range.revision > 0 { oldest.min(range.revision) } else { oldest };
         });
-        let measured = Work::attempt(MEASURING, |work| Ok(self.returns_many_previous(request, &mut 0, work)));
+        let measured = MEASURING.attempt(|work| Ok(self.returns_many_previous(request, &mut 0, work)));
         let takes_previous = !matches!(measured, Ok(Some(false)));
         if !is_large && !takes_previous {
             return None;
@@ -153,23 +154,6 @@ impl Reads {
         });
         Reads { success, failure }
     }
-
-    /// Removes the deferred records from `response`.
-    fn clear(&self, response: &mut TxnResponse) {
-        let reads = if response.succeeded { &self.success } else { &self.failure };
-        for (read, operation) in reads.iter().zip(&mut response.responses) {
-            match (read, &mut operation.response) {
-                (Read::Nested(reads), Some(Response::ResponseTxn(nested))) => reads.clear(nested),
-                (Read::Previous(_), Some(Response::ResponseDeleteRange(delete))) => {
-                    delete.prev_kvs = Vec::new()
-                }
-                (Read::Range(_), Some(Response::ResponseRange(range))) => {
-                    (range.kvs, range.more) = (Vec::new(), false)
-                }
-                _ => {}
-            }
-        }
-    }
 }
 
 impl DeferredRanges {
@@ -186,20 +170,18 @@ impl DeferredRanges {
     /// [`Error::Storage`] and [`Error::Corrupt`]. After [`move_to`](Self::move_to) also [`Error::Compacted`],
     /// and [`Error::FutureRevision`] if the store has not applied the transaction.
     pub fn complete(&self, response: &mut TxnResponse, pause: &dyn Fn()) -> Result<()> {
-        self.fill(response, &Work::paced(pause))
+        self.complete_with(response, &Work::paced(pause))
     }
 
-    /// As [`complete`](Self::complete), but gives up with `false` once it has spent `budget`. It then keeps
-    /// no records, and can be repeated.
+    /// As [`complete`](Self::complete), but gives up with `false` once it has spent `budget`. `response` is
+    /// then unchanged.
     ///
     /// # Errors
     /// As [`complete`](Self::complete).
     pub fn try_complete(&self, response: &mut TxnResponse, budget: Budget) -> Result<bool> {
-        let is_done = Work::attempt(budget, |work| self.fill(response, work))?.is_some();
-        if !is_done {
-            self.reads.clear(response);
-        }
-        Ok(is_done)
+        let mut completed = response.clone();
+        let done = budget.attempt(|work| self.complete_with(&mut completed, work))?;
+        Ok(done.map(|()| *response = completed).is_some())
     }
 
     /// Returns readers for the deferred records, instead of adding the records to `response`. The result has
@@ -213,7 +195,7 @@ impl DeferredRanges {
         let work = Work::paced(pause);
         self.visit(&self.reads, response, &mut 0, &mut |_, read| {
             let open = |DueRead { request, at, revision }| {
-                self.store.open_at(self.pin.clone(), request, at, revision, &work)
+                RangeReader::new(&self.store, self.pin.clone(), request, at, revision, &work)?.measured(&work)
             };
             readers.push(read.map(open).transpose()?);
             Ok(())
@@ -221,10 +203,14 @@ impl DeferredRanges {
         Ok(readers)
     }
 
-    fn fill(&self, response: &mut TxnResponse, work: &Work<'_>) -> Result<()> {
+    /// As [`complete`](Self::complete), counted as `work`.
+    ///
+    /// # Errors
+    /// As [`complete`](Self::complete).
+    pub fn complete_with(&self, response: &mut TxnResponse, work: &Work<'_>) -> Result<()> {
         self.visit(&self.reads, response, &mut 0, &mut |response, read| {
             let Some(read) = read.filter(|_| !work.is_spent()) else { return Ok(()) };
-            let result = range::whole(&self.store.shared, read.request, read.at, work)?;
+            let result = reader::whole(&self.store.shared, read.request, read.at, work)?;
             match response {
                 Some(Response::ResponseRange(range)) => {
                     (range.kvs, range.more) = (result.kvs.decode()?, result.more)

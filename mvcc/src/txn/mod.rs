@@ -1,6 +1,9 @@
-//! Transactions: comparisons, then one of two lists of operations, which may contain nested transactions.
+//! Puts, deletions and transactions. Response headers carry only the revision; the server fills in the rest.
 //!
-//! A transaction is applied in three passes. `evaluate` runs all comparisons, including nested ones, on the
+//! A transaction has comparisons, and two lists of operations, which may contain nested transactions. One
+//! that only reads bypasses the writer, and runs at one pinned revision.
+//!
+//! Any other is applied in three passes. `evaluate` runs all comparisons, including nested ones, on the
 //! state before the transaction, and records their outcomes in traversal order. `check` validates the
 //! operations of the chosen branches. `execute` then runs them. The last two passes replay the recorded
 //! outcomes, so they take the same branches.
@@ -8,24 +11,23 @@
 //! The store has no rollback, so everything that can reject a request must be found by `check`, before the
 //! first change.
 
-mod apply;
 mod compare;
 pub(crate) mod deferred;
 pub(crate) mod prefetch;
-pub(crate) mod read_only;
 pub(crate) mod write;
 
-use self::apply::header;
-use crate::{Error, LeaseBinding, Result, Store, WriteTxn, range::view::View};
+use crate::{Error, LeaseBinding, RangeReader, Result, Store, Work, WriteTxn, range::View};
 use oxetcd_api::{
     EventBatch,
     etcdserverpb::{
-        RangeRequest, RangeResponse, RequestOp, ResponseHeader, ResponseOp, TxnRequest, TxnResponse,
-        request_op::Request, response_op::Response,
+        DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse, RangeRequest, RangeResponse,
+        RequestOp, ResponseHeader, ResponseOp, TxnRequest, TxnResponse, request_op::Request,
+        response_op::Response,
     },
+    mvccpb::KeyValue,
 };
 use oxetcd_storage::Step;
-use std::slice::Iter;
+use std::{slice::Iter, sync::Arc};
 
 /// Whether the ranges inside a transaction are executed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,7 +38,56 @@ pub enum Ranges {
     Skip,
 }
 
+/// The response to a transaction that only reads.
+#[non_exhaustive]
+pub struct TxnReader {
+    /// The store's revision, for the header.
+    pub revision: i64,
+    /// Whether all comparisons held.
+    pub succeeded: bool,
+    /// The ranges of the chosen branch.
+    pub ranges: Vec<RangeReader>,
+}
+
 impl Store {
+    /// Begins a transaction whose writes go through `step`.
+    pub fn begin<'a>(&'a self, step: &'a Step<'a>, leases: &'a mut dyn LeaseBinding) -> WriteTxn<'a> {
+        WriteTxn::new(&self.shared, step, leases)
+    }
+
+    /// Applies a put.
+    ///
+    /// # Errors
+    /// [`Error::LeaseNotFound`], or [`Error::KeyNotFound`] when `ignore_value` or `ignore_lease` is set and
+    /// the key does not exist; nothing is changed then. After [`Error::Storage`] and [`Error::Corrupt`] the
+    /// member must stop.
+    pub fn apply_put(
+        &self,
+        step: &Step<'_>,
+        request: &PutRequest,
+        leases: &mut dyn LeaseBinding,
+    ) -> Result<(PutResponse, Option<EventBatch>)> {
+        let mut txn = self.begin(step, leases);
+        check_put(&txn, request)?;
+        let response = put(&mut txn, request)?;
+        Ok((response, txn.end()))
+    }
+
+    /// Applies a deletion.
+    ///
+    /// # Errors
+    /// [`Error::Storage`] and [`Error::Corrupt`]: the member must stop.
+    pub fn apply_delete_range(
+        &self,
+        step: &Step<'_>,
+        request: &DeleteRangeRequest,
+        leases: &mut dyn LeaseBinding,
+    ) -> Result<(DeleteRangeResponse, Option<EventBatch>)> {
+        let mut txn = self.begin(step, leases);
+        let response = delete_range(&mut txn, request)?;
+        Ok((response, txn.end()))
+    }
+
     /// Applies a transaction.
     ///
     /// # Errors
@@ -57,6 +108,53 @@ impl Store {
         response.header = header(txn.revision());
         Ok((response, txn.end()))
     }
+
+    /// Serves a transaction that only reads ([`is_read_only`](crate::check::is_read_only)), at the current
+    /// revision.
+    ///
+    /// # Errors
+    /// As [`Store::range`]; an operation that writes is left out, as if it were empty.
+    pub fn read_txn(&self, request: &TxnRequest) -> Result<TxnResponse> {
+        self.read_txn_with(request, &Work::unlimited())
+    }
+
+    /// As [`Store::read_txn`], counted as `work`.
+    ///
+    /// # Errors
+    /// As [`Store::read_txn`].
+    pub fn read_txn_with(&self, request: &TxnRequest, work: &Work<'_>) -> Result<TxnResponse> {
+        let (view, _pin) = View::pinned(&self.shared, work);
+        let succeeded = decide_read(&view, request)?;
+        let responses = branch(request, succeeded).iter().map(|operation| match &operation.request {
+            Some(Request::RequestRange(range)) if !work.is_spent() => range_op(&view, range),
+            _ => Ok(ResponseOp { response: None }),
+        });
+        let responses = responses.collect::<Result<_>>()?;
+        Ok(TxnResponse { header: header(view.current), succeeded, responses })
+    }
+
+    /// Evaluates the comparisons of a read-only transaction, and opens the ranges of the chosen branch as
+    /// [`Store::open_range`] does. Operations that write are left out.
+    ///
+    /// # Errors
+    /// As [`Store::read_txn`].
+    pub fn open_read_txn(&self, request: &TxnRequest, pause: &dyn Fn()) -> Result<TxnReader> {
+        let work = Work::paced(pause);
+        let (view, pin) = View::pinned(&self.shared, &work);
+        let succeeded = decide_read(&view, request)?;
+        let pin = Arc::new(pin);
+        let ranges = branch(request, succeeded).iter().filter_map(|operation| match &operation.request {
+            Some(Request::RequestRange(range)) => {
+                Some(view.reader(self, &pin, range).and_then(|reader| reader.measured(&work)))
+            }
+            _ => None,
+        });
+        Ok(TxnReader { revision: view.current, succeeded, ranges: ranges.collect::<Result<_>>()? })
+    }
+}
+
+fn header(revision: i64) -> Option<ResponseHeader> {
+    Some(ResponseHeader { revision, ..ResponseHeader::default() })
 }
 
 fn branch(request: &TxnRequest, succeeded: bool) -> &[RequestOp] {
@@ -75,6 +173,17 @@ fn evaluate(view: &View<'_>, request: &TxnRequest, outcomes: &mut Vec<bool>) -> 
     Ok(())
 }
 
+/// Evaluates the comparisons of a transaction that only reads, and checks the ranges of the chosen branch.
+fn decide_read(view: &View<'_>, request: &TxnRequest) -> Result<bool> {
+    let succeeded = compare::all(view, &request.compare)?;
+    for operation in branch(request, succeeded) {
+        if let Some(Request::RequestRange(range)) = &operation.request {
+            check_range(view, range)?;
+        }
+    }
+    Ok(succeeded)
+}
+
 /// Returns the next recorded outcome. `evaluate` has recorded one for each transaction that a pass visits.
 fn next(outcomes: &mut Iter<'_, bool>) -> bool {
     outcomes.next().copied().unwrap_or_default()
@@ -85,7 +194,7 @@ fn check(txn: &WriteTxn<'_>, request: &TxnRequest, outcomes: &mut Iter<'_, bool>
     for operation in branch(request, next(outcomes)) {
         match &operation.request {
             Some(Request::RequestRange(range)) => check_range(&txn.view(), range)?,
-            Some(Request::RequestPut(put)) => apply::check_put(txn, put)?,
+            Some(Request::RequestPut(put)) => check_put(txn, put)?,
             Some(Request::RequestTxn(nested)) => check(txn, nested, outcomes)?,
             Some(Request::RequestDeleteRange(_)) | None => {}
         }
@@ -121,9 +230,9 @@ fn execute(
                 Some(Response::ResponseRange(RangeResponse { header, ..RangeResponse::default() }))
             }
             Some(Request::RequestRange(range)) => range_op(&txn.view(), range)?.response,
-            Some(Request::RequestPut(put)) => Some(Response::ResponsePut(apply::put(txn, put)?)),
+            Some(Request::RequestPut(request)) => Some(Response::ResponsePut(put(txn, request)?)),
             Some(Request::RequestDeleteRange(delete)) => {
-                Some(Response::ResponseDeleteRange(apply::delete_range(txn, delete)?))
+                Some(Response::ResponseDeleteRange(delete_range(txn, delete)?))
             }
             Some(Request::RequestTxn(nested)) => {
                 Some(Response::ResponseTxn(execute(txn, nested, outcomes, ranges)?))
@@ -139,4 +248,41 @@ fn execute(
 fn range_op(view: &View<'_>, request: &RangeRequest) -> Result<ResponseOp> {
     let response = view.range(request)?.to_message()?;
     Ok(ResponseOp { response: Some(Response::ResponseRange(response)) })
+}
+
+/// Checks that [`put`] will succeed.
+fn check_put(txn: &WriteTxn<'_>, request: &PutRequest) -> Result<()> {
+    if request.lease != 0 && !txn.lease_exists(request.lease) {
+        return Err(Error::LeaseNotFound);
+    }
+    let needs_old = request.ignore_value || request.ignore_lease;
+    if needs_old && txn.view().shared.index.get(&request.key, txn.revision()).is_none() {
+        return Err(Error::KeyNotFound);
+    }
+    Ok(())
+}
+
+fn put(txn: &mut WriteTxn<'_>, request: &PutRequest) -> Result<PutResponse> {
+    let wants_old = request.prev_kv || request.ignore_value || request.ignore_lease;
+    let old = if wants_old { txn.get(&request.key)? } else { None };
+    // A transaction can delete the key and then put it with `ignore_value`. The value is then empty, on every
+    // member.
+    let gone = KeyValue::default();
+    let kept = old.as_ref().unwrap_or(&gone);
+    let value = if request.ignore_value { &kept.value } else { &request.value };
+    let lease = if request.ignore_lease { kept.lease } else { request.lease };
+    txn.put(&request.key, value, lease)?;
+    Ok(PutResponse { header: header(txn.revision()), prev_kv: old.filter(|_| request.prev_kv) })
+}
+
+fn delete_range(txn: &mut WriteTxn<'_>, request: &DeleteRangeRequest) -> Result<DeleteRangeResponse> {
+    let mut prev_kvs = Vec::new();
+    if request.prev_kv {
+        let key = request.key.clone();
+        let range_end = request.range_end.clone();
+        let range = RangeRequest { key, range_end, ..RangeRequest::default() };
+        prev_kvs = txn.range(&range)?.kvs.decode()?;
+    }
+    let deleted = txn.delete_range(&request.key, &request.range_end)?;
+    Ok(DeleteRangeResponse { header: header(txn.revision()), deleted, prev_kvs })
 }

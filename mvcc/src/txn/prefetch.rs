@@ -7,7 +7,7 @@ use super::compare;
 use crate::{
     Ranges, Result, Store,
     index::{WALK_KEYS, Walk, span::Target},
-    range::{options::Shape, view::View},
+    range::{self, Shape, View},
     store::Shared,
     work::Work,
 };
@@ -96,8 +96,7 @@ impl Prefetch<'_> {
     fn range(&mut self, range: &RangeRequest) {
         if !range.count_only && Shape::of(range) != Shape::Meta {
             let main = if range.revision > 0 { range.revision } else { self.shared.current() };
-            let limit = usize::try_from(range.limit).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX);
-            self.add(&range.key, &range.range_end, main, limit);
+            self.add(&range.key, &range.range_end, main, range::limit(range));
         }
     }
 

@@ -6,15 +6,14 @@
 //! its position within the transaction.
 
 use crate::{
-    Error, RangeResult, Result, Store,
+    Error, RangeResult, Result,
     index::{
         VisitDeleted,
         history::KeyVersion,
         span::{Span, Target},
         version_log::RecordInfo,
     },
-    lease::LeaseBinding,
-    range::view::View,
+    range::View,
     record::{self, Record, Tombstones, fetch},
     store::Shared,
     work::Work,
@@ -24,6 +23,39 @@ use oxetcd_api::{
 };
 use oxetcd_storage::{Step, Table};
 use std::sync::atomic::Ordering;
+
+/// Receives every attachment of a key to a lease and every detachment, in the order of the writes.
+pub trait LeaseBinding {
+    /// Whether the lease exists.
+    fn exists(&self, id: LeaseId) -> bool;
+
+    /// The lease that `key` is attached to, or 0 if its lease is gone. With `None`, the default, the store
+    /// reads the key's record instead. Called only for keys that were written with a lease.
+    fn lease_of(&self, key: &[u8]) -> Option<LeaseId> {
+        let _ = key;
+        None
+    }
+
+    /// `key` was attached to lease `id`. Not called twice without a `detach` in between.
+    fn attach(&mut self, id: LeaseId, key: &[u8]) {
+        let _ = (id, key);
+    }
+
+    /// `key` was deleted or got another lease (or none). The lease itself may be gone already.
+    fn detach(&mut self, id: LeaseId, key: &[u8]) {
+        let _ = (id, key);
+    }
+}
+
+/// No lease exists; for stores without leases.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct NoLeases;
+
+impl LeaseBinding for NoLeases {
+    fn exists(&self, _id: LeaseId) -> bool {
+        false
+    }
+}
 
 /// Changes that become visible together, under one revision, when [`WriteTxn::end`] is called.
 ///
@@ -39,15 +71,8 @@ pub struct WriteTxn<'a> {
     work: Work<'static>,
 }
 
-impl Store {
-    /// Begins a transaction whose writes go through `step`.
-    pub fn begin<'a>(&'a self, step: &'a Step<'a>, leases: &'a mut dyn LeaseBinding) -> WriteTxn<'a> {
-        WriteTxn::new(&self.shared, step, leases)
-    }
-}
-
 impl<'a> WriteTxn<'a> {
-    fn new(shared: &'a Shared, step: &'a Step<'a>, leases: &'a mut dyn LeaseBinding) -> Self {
+    pub(super) fn new(shared: &'a Shared, step: &'a Step<'a>, leases: &'a mut dyn LeaseBinding) -> Self {
         WriteTxn {
             shared,
             step,
@@ -74,7 +99,7 @@ impl<'a> WriteTxn<'a> {
     /// Serves a range request; it sees what this transaction has written.
     ///
     /// # Errors
-    /// As [`Store::range`].
+    /// As [`Store::range`](crate::Store::range).
     pub fn range(&self, request: &RangeRequest) -> Result<RangeResult> {
         self.view().range(request)
     }

@@ -248,7 +248,7 @@ fn long_read_stays_at_one_revision_across_pauses() {
     let after_one = pauses.get();
     assert!(after_one >= KEYS / 64, "{after_one} pauses in {KEYS} keys");
 
-    let answer = store.read_txn_with_pauses(&twice, &others).expect("reads");
+    let answer = store.read_txn_with(&twice, &oxetcd_mvcc::Work::paced(&others)).expect("reads");
     assert!(pauses.get() >= 2 * after_one, "both operations pause");
     assert_eq!(answer.responses[0], answer.responses[1], "both are of one revision");
 }

@@ -35,8 +35,8 @@ fn the_rebuilt_index_and_the_measured_length_are_exact() -> Result<()> {
     }
     let whole = store.range(&all)?;
     assert!(whole.count > 1 << 19);
-    let measured = reopened.range_stream(all)?.measure(&reopened.pin(whole.revision)?, &|| {})?;
-    assert_eq!(measured.map(|(bytes, end)| (bytes, end.count)), Some((whole.kvs.encoded_len(), whole.count)));
+    let measured = reopened.open_range(&all, &|| {})?;
+    assert_eq!((measured.remaining_len(), measured.totals().count), (whole.kvs.encoded_len(), whole.count));
     Ok(())
 }
 

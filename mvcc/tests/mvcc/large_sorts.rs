@@ -5,7 +5,7 @@ use oxetcd_api::etcdserverpb::{
     PutRequest, RangeRequest, TxnRequest,
     range_request::{SortOrder, SortTarget},
 };
-use oxetcd_mvcc::{Budget, contract::Model};
+use oxetcd_mvcc::{Budget, Work, contract::Model, internal::SortSize};
 
 /// 12 MB of values that are equal, empty, extend one another by zeros, or differ in a few distant places.
 fn filled() -> (World, Model) {
@@ -34,7 +34,7 @@ fn a_large_sort_by_value_keeps_only_its_order() {
             let sort_order = order.into();
             let range =
                 RangeRequest { sort_target, sort_order, limit, keys_only, ..RangeRequest::prefix("k") };
-            let size = world.store.sort_size(&range, &|| {});
+            let size = SortSize::of(&world.store, &range, &Work::unlimited());
             let kept_bytes = world.store.open_range(&range, &|| {}).unwrap().buffered_len();
             assert!(kept_bytes <= size.kept_bytes && size.peak_bytes < 100_000, "{size:?}");
             assert!(world.store.try_range(&range, Budget::of_records(1000)).unwrap().is_none());
@@ -52,11 +52,11 @@ fn a_sorted_stream_reads_its_records_page_by_page() {
         let mut stream = world.store.range_stream(range.clone()).unwrap();
         let mut kvs = Vec::new();
         let mut reads = 0;
-        while let Some(page) = stream.try_next_page(10, Budget::of_records(1)).unwrap().unwrap_or_else(|| {
-            reads += 1;
-            stream.next_page(10).unwrap()
-        }) {
-            kvs.extend(page.kvs.decode().unwrap());
+        while !stream.is_finished() {
+            let tried =
+                Budget::of_records(1).attempt(|work| stream.clone().next_page_with(10, usize::MAX, work));
+            reads += usize::from(tried.unwrap().is_none());
+            kvs.extend(stream.next_page(10).unwrap().unwrap().kvs.decode().unwrap());
         }
         assert!(reads > 10 && kvs == world.store.range(&range).unwrap().kvs.decode().unwrap());
     }

@@ -128,7 +128,9 @@ fn a_comparison_visits_only_the_keys_of_leaves_that_have_changed() {
     let all = |compare| TxnRequest::when([Compare { range_end: "l".into(), ..compare }]);
     assert!(world.txn(&all(Compare::version_eq("k", 1))).unwrap().succeeded);
     world.put(&PutRequest::new(key(5000), "")).unwrap();
-    let response = world.store.try_read_txn(&all(Compare::exists("k")), Budget::of_records(20)).unwrap();
+    let response = Budget::of_records(20)
+        .attempt(|work| world.store.read_txn_with(&all(Compare::exists("k")), work))
+        .unwrap();
     assert!(response.expect("within the budget").succeeded);
 }
 

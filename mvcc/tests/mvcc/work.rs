@@ -9,7 +9,7 @@ use oxetcd_api::etcdserverpb::{
     request_op::Request,
     response_op::Response,
 };
-use oxetcd_mvcc::{Budget, EncodedKvs, Error, Progress, Ranges, Result, Store};
+use oxetcd_mvcc::{Budget, EncodedKvs, Error, Progress, Ranges, Result, Store, Work};
 use oxetcd_storage::{Batch, Buffer, Checkpoint, Durability, Engine, Memory, Size, Table, Visit, VisitFound};
 use std::{
     cell::Cell,
@@ -212,19 +212,20 @@ fn a_budget_stops_every_kind_of_long_read_before_it_has_read_much() -> Result<()
     for request in long {
         assert!(store.try_range(&request, BUDGET)?.is_none(), "{request:?}");
         let txn = TxnRequest { success: operations([Request::RequestRange(request)]), ..Default::default() };
-        assert!(store.try_read_txn(&txn, BUDGET)?.is_none());
+        assert!(BUDGET.attempt(|work| store.read_txn_with(&txn, work))?.is_none());
         assert!(filled.records_read() <= 2);
     }
     for txn in [
         comparing(CompareTarget::Value, CompareResult::NotEqual, TargetUnion::Value("other".into())),
         comparing(CompareTarget::Version, CompareResult::Equal, TargetUnion::Version(1)),
     ] {
-        assert!(store.try_read_txn(&txn, BUDGET)?.is_none());
+        assert!(BUDGET.attempt(|work| store.read_txn_with(&txn, work))?.is_none());
         assert!(filled.records_read() <= 100);
     }
     let mut stream = store.range_stream(all())?;
-    assert!(stream.try_next_page(1000, BUDGET)?.is_none());
-    let first = stream.try_next_page(1, BUDGET)?.flatten().expect("a short page");
+    assert!(BUDGET.attempt(|work| stream.clone().next_page_with(1000, usize::MAX, work))?.is_none());
+    let first =
+        BUDGET.attempt(|work| stream.next_page_with(1, usize::MAX, work))?.flatten().expect("a short page");
     assert_eq!(first.kvs.decode()?[0].key, "k/000000");
 
     let large = Filled::new(10, 50_000)?;
@@ -239,7 +240,11 @@ fn unchanged_and_deleted_keys_cost_no_budget() -> Result<()> {
     let next = store.revision() + 1;
     assert!(store.try_range(&RangeRequest { min_mod_revision: next, ..all() }, BUDGET)?.is_some());
     let unchanged = comparing(CompareTarget::Mod, CompareResult::Less, TargetUnion::ModRevision(next));
-    assert!(store.try_read_txn(&unchanged, BUDGET)?.is_some_and(|response| response.succeeded));
+    assert!(
+        BUDGET
+            .attempt(|work| store.read_txn_with(&unchanged, work))?
+            .is_some_and(|response| response.succeeded)
+    );
     let most = DeleteRangeRequest { key: "k/".into(), range_end: "k/019990".into(), prev_kv: false };
     store.apply_delete_range(&store.buffer().begin(), &most, &mut leases)?;
     let rest = store.try_range(&all(), BUDGET)?.expect("ten keys are little work");
@@ -275,9 +280,9 @@ fn comparisons_and_counts_pause() -> Result<()> {
     let store = Filled::new(KEYS, 10)?.store;
     let pauses = Cell::new(0);
     let pause = || pauses.set(pauses.get() + 1);
-    store.read_txn_with_pauses(
+    store.read_txn_with(
         &comparing(CompareTarget::Version, CompareResult::Equal, TargetUnion::Version(1)),
-        &pause,
+        &Work::paced(&pause),
     )?;
     assert!(pauses.take() >= KEYS / 300);
     store.range_with_pauses(&RangeRequest { count_only: true, revision: 2, ..all() }, &pause)?;

@@ -48,8 +48,8 @@ pub use fatal::{
     MembershipError, SettingError,
 };
 pub use handles::{
-    Cluster, Encoded, EncodedRange, EncodedTxn, Keys, Leases, Maintenance, RangePages, RangeRemainder,
-    Reread, SnapshotStream, Users, V2, WatchStream, Watches,
+    Cluster, Encoded, Estimates, Keys, Leases, Maintenance, RangePages, Remainder, SnapshotStream, Users, V2,
+    WatchStream, Watches,
 };
 pub use handles::{LaterEvents, OnCreate, WatchStreamOptions};
 pub use lifecycle::{

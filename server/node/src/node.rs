@@ -3,7 +3,7 @@
 use crate::{
     Error,
     authz::Context,
-    handles::{Cluster, Keys, Leases, Maintenance, Users, V2, Watches},
+    handles::{Cluster, Estimates, Keys, Leases, Maintenance, Users, V2, Watches},
     log_client::{Progress, RequestLimits},
     startup::Components,
     timeline::Times,
@@ -21,6 +21,11 @@ impl Node {
     pub fn keys(&self) -> Keys<'_> {
         let Components { authorizer, database, reads, writes, .. } = &*self.0;
         Keys { authorizer, database, reads, writes }
+    }
+
+    /// Estimates the memory of requests for keys.
+    pub fn estimates(&self) -> Estimates<'_> {
+        Estimates { authorizer: &self.0.authorizer, reads: &self.0.reads }
     }
 
     /// Grants, renews and revokes leases.

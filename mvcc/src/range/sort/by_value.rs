@@ -9,8 +9,7 @@ use crate::{
     Result,
     record::{
         self,
-        gather::{self, Location},
-        part,
+        fetch::{self, Location},
     },
     store::Shared,
     work::Work,
@@ -111,13 +110,13 @@ fn place_all(shared: &Shared, group: &mut [Item], work: &Work<'_>) -> Result<()>
     (group[0].number, group.len()).hash(&mut hasher);
     let chosen = group[hasher.finish() as usize % group.len()].location;
     let mut pivot = Vec::new();
-    gather::visit(&shared.buffer, vec![(chosen, ())], work, |(), record| {
+    fetch::visit(&shared.buffer, vec![(chosen, ())], work, |(), record| {
         pivot = record::fields(record)?.value.to_vec();
         Ok(())
     })?;
-    for some in group.chunks_mut(part::records_max(shared.part_bytes())) {
+    for some in group.chunks_mut(fetch::records_max(shared.part_bytes())) {
         let wanted = some.iter().enumerate().map(|(at, item)| (item.location, at)).collect();
-        gather::visit(&shared.buffer, wanted, work, |at, record| {
+        fetch::visit(&shared.buffer, wanted, work, |at, record| {
             some[at].place = Place::of(record::fields(record)?.value, &pivot);
             Ok(())
         })?;

@@ -2,16 +2,14 @@
 //! the index, and keep only as many candidates as the request's limit.
 //!
 //! Ties stay in ascending key order, whatever the direction.
+//!
+//! [`SortSize`] predicts the memory of a sort from the index alone, so that a server can reserve it first.
 
 mod by_value;
-pub(crate) mod size;
 
-use super::{
-    cursor::Cursor,
-    options::{self, Filters, Shape},
-};
+use super::{Filters, Shape, reader::Cursor};
 use crate::{
-    EncodedKvs, Result,
+    EncodedKvs, Result, Store,
     index::{
         history::{At, KeyVersion},
         leaf::KeyRef,
@@ -19,9 +17,8 @@ use crate::{
     record::{
         self,
         encoded::Encoder,
-        gather::{self, Location},
-        keys_only::KeysOnly,
-        part::{self, Part},
+        fetch::{self, Location, Part},
+        keys_only::{self, KeysOnly},
     },
     store::Shared,
     work::{self, Work},
@@ -36,6 +33,13 @@ use std::{cmp::Ordering, collections::BinaryHeap, ops::Range};
 const CANDIDATE_STEPS: usize = 8;
 /// Records encoded between two pauses.
 const ENCODE_RECORDS: usize = 128;
+/// The most bytes of records that a sort by value keeps in memory. A larger sort keeps locations, and reads
+/// the records again.
+const KEPT_VALUES_BYTES: usize = 8 << 20;
+/// Memory per candidate: its rank and its location or pointer, in a vector that grows by doubling.
+const CANDIDATE_BYTES: usize = 48;
+/// Extra memory per candidate of a keys-only sort: its `KeyVersion`, and the allocation of its key.
+const KEY_BYTES: usize = 64;
 
 /// Keeps the `limit` smallest items (top-k selection).
 struct Least<T> {
@@ -78,32 +82,6 @@ impl<T: Ord> Least<T> {
     }
 }
 
-/// A payload that is ordered by `key` alone.
-struct Ranked<K, P> {
-    key: K,
-    payload: P,
-}
-
-impl<K: Ord, P> Ord for Ranked<K, P> {
-    fn cmp(&self, other: &Self) -> Ordering {
-        self.key.cmp(&other.key)
-    }
-}
-
-impl<K: Ord, P> PartialOrd for Ranked<K, P> {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl<K: Ord, P> PartialEq for Ranked<K, P> {
-    fn eq(&self, other: &Self) -> bool {
-        self.key == other.key
-    }
-}
-
-impl<K: Ord, P> Eq for Ranked<K, P> {}
-
 /// A record that is ordered by its value.
 #[derive(PartialEq, Eq)]
 struct ByValue {
@@ -136,13 +114,13 @@ impl PartialOrd for ByValue {
 
 /// One sort. Each method also returns whether the limit truncated the result.
 pub(crate) struct Sort<'a> {
-    pub(crate) shared: &'a Shared,
-    pub(crate) work: &'a Work<'a>,
+    shared: &'a Shared,
+    work: &'a Work<'a>,
     /// The keys to sort, ascending.
-    pub(crate) candidates: Cursor,
+    candidates: Cursor,
     pub(crate) target: SortTarget,
-    pub(crate) descending: bool,
-    pub(crate) limit: usize,
+    descending: bool,
+    limit: usize,
 }
 
 impl<'a> Sort<'a> {
@@ -153,12 +131,12 @@ impl<'a> Sort<'a> {
         at: At,
         work: &'a Work<'a>,
     ) -> Option<Self> {
-        if !options::needs_sort(request) {
+        if !super::needs_sort(request) {
             return None;
         }
-        let limit = options::limit(request);
+        let limit = super::limit(request);
         // As in etcd, without a sort order the limit (plus one, to compute `more`) applies before sorting.
-        let cut_first = options::is_default_order(request) && !Filters::new(request).any();
+        let cut_first = super::is_default_order(request) && !Filters::new(request).any();
         let first = if cut_first { limit.saturating_add(1) } else { usize::MAX };
         let candidates = Cursor::new(request, at, false).limited(first);
         let descending = request.sort_order() == SortOrder::Descend;
@@ -185,7 +163,7 @@ impl<'a> Sort<'a> {
         let mut keys = keys.into_iter();
         while keys.len() > 0 {
             let mut batch = KeysOnly::default();
-            for (done, kept) in keys.by_ref().take(part::records_max(part::SMALL_BYTES)).enumerate() {
+            for (done, kept) in keys.by_ref().take(fetch::records_max(fetch::SMALL_BYTES)).enumerate() {
                 batch.push(kept.0[..].into(), &kept.1, work);
                 if done % ENCODE_RECORDS == 0 {
                     work.pause();
@@ -196,8 +174,8 @@ impl<'a> Sort<'a> {
         Ok((kvs, more))
     }
 
-    fn by_field<P>(&mut self, payload: impl Fn(KeyRef<'_>, &KeyVersion) -> P) -> (Vec<P>, bool) {
-        let mut least = Least::<Ranked<(i64, usize), P>>::new(self.limit);
+    fn by_field<P: Ord>(&mut self, payload: impl Fn(KeyRef<'_>, &KeyVersion) -> P) -> (Vec<P>, bool) {
+        let mut least = Least::<((i64, usize), P)>::new(self.limit);
         let mut number = 0;
         self.candidates.advance(&self.shared.index, self.work, |key, key_version| {
             let field = match self.target {
@@ -205,15 +183,16 @@ impl<'a> Sort<'a> {
                 SortTarget::Create => key_version.created,
                 SortTarget::Mod | SortTarget::Key | SortTarget::Value => key_version.revision.main,
             };
+            // Ranks are unique, so payloads are never compared.
             let rank = (if self.descending { !field } else { field }, number);
-            if least.threshold().is_none_or(|threshold| rank < threshold.key) {
+            if least.threshold().is_none_or(|(threshold, _)| rank < *threshold) {
                 self.work.charge(CANDIDATE_STEPS);
-                least.insert(Ranked { key: rank, payload: payload(key, key_version) });
+                least.insert((rank, payload(key, key_version)));
             }
             number += 1;
             true
         });
-        (least.into_sorted(self.work).into_iter().map(|ranked| ranked.payload).collect(), number > self.limit)
+        (least.into_sorted(self.work).into_iter().map(|(_, payload)| payload).collect(), number > self.limit)
     }
 
     /// As [`Sort::values`], for records that are too large to keep.
@@ -234,10 +213,10 @@ impl<'a> Sort<'a> {
         let (locations, more) = self.locations_by_value()?;
         let mut encoder = Encoder::default();
         encoder.expect(locations.len());
-        let mut locations = locations.into_iter();
-        while locations.len() > 0 {
-            let mut part = Part::new(part::SMALL_BYTES);
-            part.fill(&mut locations, work);
+        let mut done = 0;
+        while done < locations.len() {
+            let mut part = Part::new(fetch::SMALL_BYTES);
+            done += part.fill(&locations[done..], work);
             part.read(&shared.buffer, work)?
                 .records()
                 .try_for_each(|record| encoder.push_without_value(&record))?;
@@ -250,7 +229,7 @@ impl<'a> Sort<'a> {
         let Sort { shared, work, descending, .. } = self;
         let mut least = Least::<ByValue>::new(self.limit);
         let mut count = 0;
-        let records_max = part::records_max(shared.part_bytes());
+        let records_max = fetch::records_max(shared.part_bytes());
         while self.candidates.more().is_none() {
             let mut wanted = Vec::new();
             self.candidates.advance(&shared.index, work, |_, key_version| {
@@ -262,7 +241,7 @@ impl<'a> Sort<'a> {
                 }
                 has_room
             });
-            gather::visit(&shared.buffer, wanted, work, |number, record| {
+            fetch::visit(&shared.buffer, wanted, work, |number, record| {
                 let fields = record::fields(record)?;
                 if least.threshold().is_none_or(|threshold| threshold.compare(fields.value, number).is_gt()) {
                     let value = fields.value_field.end - fields.value.len()..fields.value_field.end;
@@ -281,5 +260,91 @@ impl<'a> Sort<'a> {
             }
         }
         Ok((encoder.finish(), count > self.limit))
+    }
+
+    /// Whether a sort by value may keep its records.
+    pub(crate) fn can_keep_values(&self) -> bool {
+        self.lengths().0.bound(self.limit) <= KEPT_VALUES_BYTES
+    }
+
+    /// Measures the candidates' records, with and without their values.
+    fn lengths(&self) -> (Lengths, Lengths) {
+        let mut records = Lengths::default();
+        let mut keys = Lengths::default();
+        self.candidates.clone().advance(&self.shared.index, self.work, |key, key_version| {
+            records.add(Location::of(key_version).framed_len());
+            keys.add(keys_only::framed_len_bound(key, key_version));
+            // A sort by an indexed field keeps only `limit` candidates, so the first `limit` serve as a
+            // sample. That keeps the estimate cheap for clients' locks, which run such a sort for every
+            // acquisition.
+            self.target == SortTarget::Value || keys.count < self.limit
+        });
+        (records, keys)
+    }
+
+    fn size(&self, shape: Shape) -> SortSize {
+        let (records, keys) = self.lengths();
+        let count = records.count.min(self.limit);
+        let records_bytes = records.bound(count);
+        let keys_bytes = keys.bound(count);
+        let mut kept_bytes = if shape == Shape::Whole { count * size_of::<Location>() } else { keys_bytes };
+        let peak_bytes = match (self.target, shape) {
+            (SortTarget::Value, _) if records_bytes <= KEPT_VALUES_BYTES => {
+                kept_bytes = records_bytes;
+                count * CANDIDATE_BYTES + records_bytes
+            }
+            (SortTarget::Value, _) => records.count * by_value::RECORD_BYTES + records.longest + kept_bytes,
+            (_, Shape::Whole) => count * CANDIDATE_BYTES,
+            _ => count * (CANDIDATE_BYTES + KEY_BYTES) + keys_bytes,
+        };
+        let unread_bytes = if shape == Shape::Whole { records_bytes.saturating_sub(kept_bytes) } else { 0 };
+        SortSize { peak_bytes, kept_bytes, unread_bytes, longest_bytes: records.longest }
+    }
+}
+
+/// An estimate of the memory of a sort.
+#[derive(Clone, Copy, Debug, Default)]
+#[non_exhaustive]
+pub struct SortSize {
+    /// The peak memory while the sort runs.
+    pub peak_bytes: usize,
+    /// The memory that stays in use while the result is read in parts.
+    pub kept_bytes: usize,
+    /// The size of the result's records that are not kept in memory, but read part by part.
+    pub unread_bytes: usize,
+    /// The encoded length of the longest record.
+    pub longest_bytes: usize,
+}
+
+impl SortSize {
+    /// Estimates the memory that sorting for `request` would take now.
+    pub fn of(store: &Store, request: &RangeRequest, work: &Work<'_>) -> SortSize {
+        let pin =
+            if request.revision > 0 { store.pin(request.revision) } else { Ok(store.shared.pin_current()) };
+        // A read of a revision that cannot be pinned fails before it sorts.
+        let Ok(pin) = pin else { return SortSize::default() };
+        let sort = Sort::new(&store.shared, request, pin.revision().into(), work);
+        sort.map(|sort| sort.size(Shape::of(request))).unwrap_or_default()
+    }
+}
+
+/// The lengths of some records.
+#[derive(Default)]
+struct Lengths {
+    count: usize,
+    sum: usize,
+    longest: usize,
+}
+
+impl Lengths {
+    fn add(&mut self, len: usize) {
+        self.count += 1;
+        self.sum = self.sum.saturating_add(len);
+        self.longest = self.longest.max(len);
+    }
+
+    /// An upper bound of the total length of any `limit` of the records.
+    fn bound(&self, limit: usize) -> usize {
+        self.sum.min(self.longest.saturating_mul(limit))
     }
 }

@@ -2,16 +2,13 @@
 //! the apply loop only counts their keys. They are sent as they are read, like any large range.
 
 use super::{
-    ReadPath,
-    large_range::{self, RangeRemainder},
-    read, segments,
-    txn::{Encoded, EncodedTxn, Form},
+    ReadPath, read,
+    response::{self, Encoded},
 };
 use crate::{Error, overload::Client};
-use bytes::Bytes;
-use oxetcd_api::etcdserverpb::{TxnRequest, TxnResponse};
+use oxetcd_api::etcdserverpb::{DeleteRangeResponse, TxnRequest, TxnResponse, response_op::Response};
 use oxetcd_machine::Machine;
-use oxetcd_mvcc::{DeferredRanges, Error as StoreError};
+use oxetcd_mvcc::{DeferredRanges, Store, Work};
 use prost::Message;
 use std::sync::Arc;
 
@@ -19,6 +16,8 @@ use std::sync::Arc;
 pub(super) struct Deferred {
     machine: Arc<Machine>,
     ranges: DeferredRanges,
+    /// Whether the client has sent only a deletion, and so expects the response of one.
+    is_deletion: bool,
 }
 
 impl Deferred {
@@ -26,97 +25,88 @@ impl Deferred {
     pub(super) fn take(reads: &ReadPath, request: &mut TxnRequest) -> Option<Box<Self>> {
         let machine = reads.machine();
         let ranges = machine.store().defer_ranges(request)?;
-        Some(Box::new(Deferred { machine: machine.clone(), ranges }))
+        Some(Box::new(Deferred { machine: machine.clone(), ranges, is_deletion: false }))
+    }
+
+    /// Marks a transaction that stands for a deletion, which is its only operation.
+    pub(super) fn of_deletion(mut self: Box<Self>) -> Box<Self> {
+        self.is_deletion = true;
+        self
     }
 
     /// Runs the deferred reads, and adds their results to the transaction's response.
     pub(super) async fn complete(
         mut self: Box<Self>,
         reads: &Arc<ReadPath>,
-        mut response: TxnResponse,
+        response: TxnResponse,
         client: Client,
-        form: Form,
-    ) -> Result<EncodedTxn, Error> {
+    ) -> Result<Encoded, Error> {
         if self.machine.store().revision() < response.header.as_ref().map_or(0, |header| header.revision) {
             // A snapshot replaced the machine before the transaction was applied.
             self.machine = reads.machine().clone();
             self.ranges.move_to(self.machine.store());
         }
+        let applied = Arc::new(Applied { reads: reads.clone(), deferred: self, response, client });
         if !reads.admission().connections.is_overdrawn() {
-            let mut is_done = self.ranges.try_complete(&mut response, read::inline_budget());
-            if matches!(is_done, Ok(false)) {
-                let small = move |_: &ReadPath| {
-                    Ok((self.ranges.try_complete(&mut response, read::small_budget()), self, response))
-                };
-                (is_done, self, response) = read::as_small_read(reads, &client, small).await?;
-            }
-            if is_done.map_err(|error| failed(reads, error))? {
-                return Ok(Encoded::whole(response));
+            let client = || applied.client.clone();
+            let short = read::unless_long(reads, client, &applied, read::short_budget(), read_whole);
+            if let Some(encoded) = short.await.map_err(failed)? {
+                return Ok(encoded);
             }
         }
-        if form == Form::Message {
-            let whole = read::in_background(reads, &client, move |reads, pause| {
-                let completed = self.ranges.complete(&mut response, pause);
-                Ok(completed.map(|()| Encoded::whole(response)).map_err(|error| failed(reads, error)))
-            });
-            return whole.await?;
-        }
-        let mut head = response.clone();
-        if form == Form::Encoded {
-            head.responses.clear();
-        }
-        let reread =
-            Reread(Arc::new(Applied { reads: reads.clone(), deferred: *self, response, client, form }));
-        let (rest, remainder) = reread.run().await?;
-        Ok(Encoded { head, rest, remainder, reread: Some(reread) })
+        let encoded = read_in_parts(applied.clone()).await?;
+        Ok(Encoded {
+            again: Some((applied.response.encoded_len(), Box::pin(read_in_parts(applied)))),
+            ..encoded
+        })
     }
 }
 
-/// A handle that can read the records of a write's response again. A response that waits for memory can
-/// therefore drop its records. Compactions wait while this handle exists.
-pub struct Reread(Arc<Applied>);
-
+/// A transaction that has been applied. Its reads can be repeated.
 struct Applied {
     reads: Arc<ReadPath>,
-    deferred: Deferred,
+    deferred: Box<Deferred>,
+    /// The response without the deferred records.
     response: TxnResponse,
     client: Client,
-    form: Form,
 }
 
-impl Reread {
-    /// The memory that it holds, in bytes.
-    pub fn held_bytes(&self) -> usize {
-        self.0.response.encoded_len()
-    }
+fn read_whole(_: &Store, applied: &Arc<Applied>, work: &Work<'_>) -> oxetcd_mvcc::Result<Encoded> {
+    let mut response = applied.response.clone();
+    applied.deferred.ranges.complete_with(&mut response, work)?;
+    Ok(if applied.deferred.is_deletion {
+        Encoded::of(&only_deletion(response))
+    } else {
+        Encoded::of(&response)
+    })
+}
 
-    /// Returns [`Encoded::rest`] and [`Encoded::remainder`].
-    ///
-    /// # Errors
-    /// When the engine fails, or the member stops.
-    pub async fn run(&self) -> Result<(Vec<Bytes>, Option<RangeRemainder>), Error> {
-        let applied = self.0.clone();
-        let begun = read::in_background(&self.0.reads, &self.0.client, move |reads, pause| {
-            let Deferred { machine, ranges } = &applied.deferred;
-            let mut response = applied.response.clone();
-            let begun = ranges.open(&mut response, pause).and_then(|readers| {
-                let segments = match applied.form {
-                    Form::PreviousValues => {
-                        readers.into_iter().flatten().map(segments::of_previous).collect()
-                    }
-                    _ => segments::of_operations(response.responses, &mut readers.into_iter()),
-                };
-                large_range::begin(reads, applied.client.clone(), machine.clone(), segments, pause)
-            });
-            Ok(begun.map_err(|error| failed(reads, error)))
-        });
-        let (rest, remainder) = begun.await??;
-        Ok((rest, remainder.map(RangeRemainder::of_write)))
+async fn read_in_parts(applied: Arc<Applied>) -> Result<Encoded, Error> {
+    let own = applied.clone();
+    let begun = read::in_background(&applied.reads, &applied.client, move |reads, pause| {
+        let mut head = own.response.clone();
+        let mut readers = own.deferred.ranges.open(&mut head, pause)?.into_iter();
+        let machine = own.deferred.machine.clone();
+        if own.deferred.is_deletion {
+            let segments = readers.flatten().map(response::of_previous).collect();
+            return Encoded::begin(reads, own.client.clone(), machine, &only_deletion(head), segments, pause);
+        }
+        let segments = response::of_operations(std::mem::take(&mut head.responses), &mut readers);
+        Encoded::begin(reads, own.client.clone(), machine, &head, segments, pause)
+    });
+    begun.await.map_err(failed)
+}
+
+/// The response to a deletion that ran as a transaction.
+fn only_deletion(txn: TxnResponse) -> DeleteRangeResponse {
+    match txn.responses.into_iter().next().and_then(|operation| operation.response) {
+        Some(Response::ResponseDeleteRange(deleted)) => DeleteRangeResponse { header: txn.header, ..deleted },
+        _ => unreachable!("a transaction without comparisons runs its first operation"),
     }
 }
 
 /// Converts the error of a deferred read. The transaction has been applied, so an error that would look like
 /// a rejection becomes a timeout, which leaves the outcome open.
-fn failed(reads: &ReadPath, error: StoreError) -> Error {
-    if error.is_deterministic() { Error::Timeout } else { reads.read_failed(error) }
+fn failed(error: Error) -> Error {
+    if matches!(error, Error::Compacted | Error::FutureRevision) { Error::Timeout } else { error }
 }

@@ -3,10 +3,9 @@
 use super::{
     ReadPath, WritePath,
     deferred::Deferred,
-    range::{self, EncodedRange},
-    range_stream::{self, RangePages},
-    read::{Query, for_each_executed_range, read},
-    txn::{self, Encoded, EncodedTxn, Form},
+    range_stream::RangePages,
+    read::{self, Query, for_each_executed_range, read},
+    response::{self, Encoded},
     write::{entry, response, write},
 };
 use crate::{
@@ -19,10 +18,10 @@ use crate::{
 };
 use oxetcd_api::etcdserverpb::{
     CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse,
-    RangeRequest, RangeResponse, TxnRequest, TxnResponse, request_op::Request, response_op::Response,
+    RangeRequest, RangeResponse, TxnRequest, TxnResponse,
 };
 use oxetcd_auth::Caller;
-use oxetcd_mvcc::{Store, check};
+use oxetcd_mvcc::{Budget, Store, TxnReader, check};
 use std::sync::Arc;
 
 /// Reads, writes and compacts keys. Reads are linearizable unless the request says `serializable`.
@@ -42,32 +41,20 @@ impl Keys<'_> {
         self.range_encoded(context, request).await?.decode(self.reads).await
     }
 
-    /// Reads a range without decoding its records.
-    pub async fn range_encoded(
-        self,
-        context: &Context,
-        request: &RangeRequest,
-    ) -> Result<EncodedRange, Error> {
+    /// As [`Keys::range`], for a client: the records are not decoded, and many are read as they are sent.
+    pub async fn range_encoded(self, context: &Context, request: &RangeRequest) -> Result<Encoded, Error> {
         check::range(request)?;
         let _span = spans::range(context.span.as_ref(), request);
-        let execute = |caller| range::execute(self.reads, request, client_of(caller, context));
-        Ok(read(self.reads, context, Query::Range(request), execute).await?.0)
+        let execute = |caller| read_range(self.reads, request, client_of(caller, context));
+        read(self.reads, context, Query::Range(request), execute).await
     }
 
     /// Reads a range in pages of one revision.
     pub async fn range_stream(self, context: &Context, request: &RangeRequest) -> Result<RangePages, Error> {
         check::range_stream(request)?;
         let span = spans::range_stream(context.span.as_ref(), request);
-        let open = |_| async {
-            self.database
-                .machine()
-                .store()
-                .range_stream(request.clone())
-                .map_err(|error| self.database.read_failed(error))
-        };
-        let (stream, caller) = read(self.reads, context, Query::Stream(request), open).await?;
-        let client = Client::new(caller.as_ref(), context.client);
-        Ok(range_stream::pages(self.reads.clone(), client, caller, stream, span))
+        let open = |caller| RangePages::open(self.reads, context, caller, request, span);
+        read(self.reads, context, Query::Stream(request), open).await
     }
 
     /// Writes a key.
@@ -89,71 +76,51 @@ impl Keys<'_> {
         context: &Context,
         request: DeleteRangeRequest,
     ) -> Result<DeleteRangeResponse, Error> {
-        Ok(self.delete_as(context, request, Form::Message).await?.head)
+        self.delete_range_encoded(context, request).await?.decode(self.reads).await
     }
 
-    /// As [`Keys::delete_range`], but many previous values stay encoded.
+    /// As [`Keys::delete_range`], for a client: many previous values are read as they are sent.
     pub async fn delete_range_encoded(
         self,
         context: &Context,
         request: DeleteRangeRequest,
-    ) -> Result<Encoded<DeleteRangeResponse>, Error> {
-        self.delete_as(context, request, Form::PreviousValues).await
-    }
-
-    async fn delete_as(
-        self,
-        context: &Context,
-        request: DeleteRangeRequest,
-        form: Form,
-    ) -> Result<Encoded<DeleteRangeResponse>, Error> {
+    ) -> Result<Encoded, Error> {
         check::delete_range(&request)?;
         let mut span = spans::delete_range(context.span.as_ref(), &request);
         if request.prev_kv && !request.range_end.is_empty() {
             // Runs the deletion as a transaction: only that form can defer reading the previous values and
             // still have the read permission checked.
             let mut txn = TxnRequest::default().and_then(request.clone());
-            if let deferred @ Some(_) = Deferred::take(self.reads, &mut txn) {
+            if let Some(deferred) = Deferred::take(self.reads, &mut txn) {
                 // Boxed to keep the future of every deletion small.
-                return only_deletion(
-                    Box::pin(self.write_txn(context, txn, deferred, form, &mut span)).await?,
-                );
+                return Box::pin(self.write_txn(context, txn, Some(deferred.of_deletion()), &mut span)).await;
             }
         }
         self.reads.admission().wait_for_watchers(context.client).await;
         let applied = write(self.writes, context, 0, &mut span, entry!(delete_range: request)).await?;
-        response!(self.writes, DeleteRange, applied).map(Encoded::whole)
+        response!(self.writes, DeleteRange, applied).map(|response| Encoded::of(&response))
     }
 
     /// Runs a transaction. One that only reads does not enter the log.
     pub async fn txn(self, context: &Context, request: TxnRequest) -> Result<TxnResponse, Error> {
-        Ok(self.txn_as(context, request, Form::Message).await?.head)
+        self.txn_encoded(context, request).await?.decode(self.reads).await
     }
 
-    /// As [`Keys::txn`], but large results stay encoded.
-    pub async fn txn_encoded(self, context: &Context, request: TxnRequest) -> Result<EncodedTxn, Error> {
-        self.txn_as(context, request, Form::Encoded).await
-    }
-
-    async fn txn_as(
-        self,
-        context: &Context,
-        mut request: TxnRequest,
-        form: Form,
-    ) -> Result<EncodedTxn, Error> {
+    /// As [`Keys::txn`], for a client: large results are read as they are sent.
+    pub async fn txn_encoded(self, context: &Context, mut request: TxnRequest) -> Result<Encoded, Error> {
         check::txn(&request, self.reads.limits().max_txn_ops)?;
         let read_only = check::is_read_only(&request);
         let mut span = spans::txn(context.span.as_ref(), &request, read_only);
         if read_only {
-            let execute = |caller| txn::read(self.reads, &request, client_of(caller, context), form);
+            let execute = |caller| read_txn(self.reads, &request, client_of(caller, context));
             // Boxed to keep the future of every transaction small.
-            let (mut response, _) =
+            let (response, succeeded) =
                 Box::pin(read(self.reads, context, Query::Txn(&request), execute)).await?;
-            response.head.header = self.writes.complete_header(response.head.header);
+            read::count_branch(self.reads.metrics(), &request, succeeded);
             return Ok(response);
         }
         let deferred = Deferred::take(self.reads, &mut request);
-        self.write_txn(context, request, deferred, form, &mut span).await
+        self.write_txn(context, request, deferred, &mut span).await
     }
 
     async fn write_txn(
@@ -161,9 +128,8 @@ impl Keys<'_> {
         context: &Context,
         request: TxnRequest,
         deferred: Option<Box<Deferred>>,
-        form: Form,
         span: &mut Traced,
-    ) -> Result<EncodedTxn, Error> {
+    ) -> Result<Encoded, Error> {
         self.reads.admission().wait_for_watchers(context.client).await;
         let counted = self.reads.metrics().prefixes.get().map(|prefixes| (prefixes, request.clone()));
         let applied =
@@ -177,26 +143,10 @@ impl Keys<'_> {
                 // The write has happened, so a token that has expired since must not fail it.
                 let caller = Box::pin(context.caller(self.authorizer)).await.ok().flatten();
                 let client = Client::new(caller.as_ref(), context.client);
-                Box::pin(deferred.complete(self.reads, response, client, form)).await
+                Box::pin(deferred.complete(self.reads, response, client)).await
             }
-            None => Ok(EncodedTxn::whole(response)),
+            None => Ok(Encoded::of(&response)),
         }
-    }
-
-    /// The size of the previous value that a put would return or write again now, in bytes.
-    pub fn previous_len_of_put(self, request: &PutRequest) -> usize {
-        put_previous_len(self.database.machine().store(), request)
-    }
-
-    /// The size of the previous value that the deletion of a single key would return now, in bytes.
-    pub fn previous_len_of_delete(self, request: &DeleteRangeRequest) -> usize {
-        delete_previous_len(self.database.machine().store(), request)
-    }
-
-    /// The size of the previous values that a transaction's single-key writes would return or write again
-    /// now, in bytes.
-    pub fn previous_len_of_txn(self, request: &TxnRequest) -> usize {
-        txn_previous_len(self.database.machine().store(), request)
     }
 
     /// Discards the history before a revision. Needs the root role.
@@ -220,43 +170,52 @@ fn client_of(caller: Option<Caller>, context: &Context) -> impl Fn() -> Client {
     move || Client::new(caller.as_ref(), context.client)
 }
 
-/// The response to a deletion that ran as a transaction.
-fn only_deletion(
-    Encoded { head, rest, remainder, reread }: EncodedTxn,
-) -> Result<Encoded<DeleteRangeResponse>, Error> {
-    match head.responses.into_iter().next().and_then(|operation| operation.response) {
-        Some(Response::ResponseDeleteRange(deleted)) => Ok(Encoded {
-            head: DeleteRangeResponse { header: head.header, ..deleted },
-            rest,
-            remainder,
-            reread,
-        }),
-        _ => Err(Error::UnexpectedResponse),
+/// Reads a range on the async worker if that takes little work, and otherwise on a background thread when it
+/// is `client`'s turn.
+async fn read_range(
+    reads: &Arc<ReadPath>,
+    request: &RangeRequest,
+    client: impl Fn() -> Client,
+) -> Result<Encoded, Error> {
+    // One record is no larger than the request that wrote it.
+    let budget =
+        if request.range_end.is_empty() { Budget::of_records(usize::MAX) } else { read::short_budget() };
+    if let Some(result) = read::unless_long(reads, &client, request, budget, Store::range_with).await? {
+        return Ok(Encoded::of_range(reads, result));
     }
-}
-
-// Measures the previous values that single-key writes will return or write again. These values can be far
-// larger than the request, and reading them cannot be deferred.
-
-fn put_previous_len(store: &Store, put: &PutRequest) -> usize {
-    let copies = usize::from(put.prev_kv) + usize::from(put.ignore_value);
-    if copies > 0 { copies * store.record_len(&put.key) } else { 0 }
-}
-
-fn delete_previous_len(store: &Store, delete: &DeleteRangeRequest) -> usize {
-    if delete.prev_kv && delete.range_end.is_empty() { store.record_len(&delete.key) } else { 0 }
-}
-
-/// The total size of the previous values in the larger branch of `txn`, in bytes.
-fn txn_previous_len(store: &Store, txn: &TxnRequest) -> usize {
-    let branches = [&txn.success, &txn.failure].map(|branch| {
-        let lengths = branch.iter().map(|operation| match &operation.request {
-            Some(Request::RequestPut(put)) => put_previous_len(store, put),
-            Some(Request::RequestDeleteRange(delete)) => delete_previous_len(store, delete),
-            Some(Request::RequestTxn(nested)) => txn_previous_len(store, nested),
-            _ => 0,
-        });
-        lengths.sum::<usize>()
+    let request = request.clone();
+    let client = client();
+    let own = client.clone();
+    let large = read::in_background(reads, &client, move |reads, pause| {
+        let machine = reads.machine().clone();
+        let reader = machine.store().open_range(&request, pause)?;
+        let head = RangeResponse { header: reads.header_at(reader.totals().revision), ..Default::default() };
+        Encoded::begin(reads, own, machine, &head, response::of_records(reader), pause)
     });
-    branches[0].max(branches[1])
+    // Boxed to keep the future of every read small.
+    Box::pin(large).await
+}
+
+/// As [`read_range`], for a transaction that only reads. Also returns whether its comparisons held.
+async fn read_txn(
+    reads: &Arc<ReadPath>,
+    request: &TxnRequest,
+    client: impl Fn() -> Client,
+) -> Result<(Encoded, bool), Error> {
+    let short = read::unless_long(reads, &client, request, read::short_budget(), Store::read_txn_with);
+    if let Some(mut response) = short.await? {
+        response.header = reads.header_at(response.header.map_or(0, |header| header.revision));
+        return Ok((Encoded::of(&response), response.succeeded));
+    }
+    let request = request.clone();
+    let client = client();
+    let own = client.clone();
+    let large = read::in_background(reads, &client, move |reads, pause| {
+        let machine = reads.machine().clone();
+        let TxnReader { revision, succeeded, ranges, .. } = machine.store().open_read_txn(&request, pause)?;
+        let head = TxnResponse { header: reads.header_at(revision), succeeded, responses: Vec::new() };
+        let segments = ranges.into_iter().flat_map(response::of_range).collect();
+        Ok((Encoded::begin(reads, own, machine, &head, segments, pause)?, succeeded))
+    });
+    large.await
 }

@@ -2,8 +2,9 @@
 //! [`lessor`]).
 
 use super::{
-    ReadPath, WritePath, read,
-    sort_size::SMALL_BYTES,
+    ReadPath, WritePath,
+    estimates::SMALL_BYTES,
+    read,
     write::{entry, response, write},
 };
 use crate::{

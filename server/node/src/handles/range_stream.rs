@@ -6,99 +6,106 @@
 //! A stream lasts as long as its reader takes, so permissions are checked again for each page: after any
 //! change to users or roles, the stream fails and must be requested again.
 
-use super::{
-    ReadPath,
-    read::{self, Outcome},
+use super::{ReadPath, read};
+use crate::{
+    Error,
+    authz::{self, Context},
+    observe::spans::Traced,
+    overload::Client,
 };
-use crate::{Error, authz, observe::spans::Traced, overload::Client};
-use futures::{StreamExt, stream::BoxStream};
-use oxetcd_api::etcdserverpb::{RangeResponse, RangeStreamResponse, ResponseHeader};
+use oxetcd_api::etcdserverpb::{RangeRequest, RangeResponse, RangeStreamResponse};
 use oxetcd_auth::Caller;
-use oxetcd_mvcc::{RangePage, RangeStream};
+use oxetcd_mvcc::{PageEnd, RangePage, RangeReader, Store, Work, internal::needs_sort};
 use std::{sync::Arc, time::Instant};
 
 const FIRST_PAGE_KEYS: usize = 10;
 
-/// The pages of one range. The stream ends after an error.
-pub type RangePages = BoxStream<'static, Result<RangeStreamResponse, Error>>;
-
-impl Outcome for RangeStream {}
-
-struct Pager {
+/// The unread pages of one range. They hold no pin, so a slow client delays no compaction.
+pub struct RangePages {
     reads: Arc<ReadPath>,
     client: Client,
     caller: Option<Caller>,
-    stream: RangeStream,
-    /// The number of keys in the next page.
-    keys: usize,
+    position: Position,
     _span: Traced,
 }
 
-/// Pages through `stream`, which `caller` is authorized to read.
-pub(super) fn pages(
-    reads: Arc<ReadPath>,
-    client: Client,
-    caller: Option<Caller>,
-    stream: RangeStream,
-    span: Traced,
-) -> RangePages {
-    let stream = stream.with_page_bytes(reads.limits().max_request_bytes);
-    let pager = Pager { reads, client, caller, stream, keys: FIRST_PAGE_KEYS, _span: span };
-    futures::stream::try_unfold(pager, Pager::step).boxed()
+/// Where the next page begins, and its size.
+#[derive(Clone)]
+struct Position {
+    reader: RangeReader,
+    keys: usize,
+    max_bytes: usize,
 }
 
-impl Pager {
-    async fn step(mut self) -> Result<Option<(RangeStreamResponse, Self)>, Error> {
+impl RangePages {
+    /// The size at which a page of a sorted range ends. Its call reserves that memory in advance.
+    pub const SORTED_PAGE_BYTES: usize = 1 << 20;
+
+    /// Selects the records of `request`, which `caller` is authorized to read.
+    pub(super) async fn open(
+        reads: &Arc<ReadPath>,
+        context: &Context,
+        caller: Option<Caller>,
+        request: &RangeRequest,
+        span: Traced,
+    ) -> Result<Self, Error> {
+        let client = Client::new(caller.as_ref(), context.client);
+        let reader = short_or_long(reads, &client, request, Store::reader).await?.unpinned();
+        let max_bytes =
+            if needs_sort(request) { Self::SORTED_PAGE_BYTES } else { reads.limits().max_request_bytes };
+        let position = Position { reader, keys: FIRST_PAGE_KEYS, max_bytes };
+        Ok(RangePages { reads: reads.clone(), client, caller, position, _span: span })
+    }
+
+    /// Reads the next page. Returns it, and the pages after it unless it is the last.
+    pub async fn next(self) -> Result<(RangeStreamResponse, Option<Self>), Error> {
         #[cfg(feature = "failpoints")]
         crate::overload::background::failpoint("beforeRangeStreamChunk").await;
         let began = Instant::now();
-        if let Some(page) = self.stream.try_next_page(self.keys, read::inline_budget()).transpose() {
-            return self.answer(page, began);
-        }
-        let reads = self.reads.clone();
-        let client = self.client.clone();
-        let small =
-            move |_: &ReadPath| Ok((self.stream.try_next_page(self.keys, read::small_budget()), self));
-        let (page, mut pager) = read::as_small_read(&reads, &client, small).await?;
-        if let Some(page) = page.transpose() {
-            return pager.answer(page, began);
-        }
-        read::in_background(&reads, &client, move |_, pause| {
-            let page = pager.stream.next_page_with_pauses(pager.keys, pause);
-            Ok(pager.answer(page, began))
-        })
-        .await?
-    }
-
-    fn answer(
-        mut self,
-        page: oxetcd_mvcc::Result<Option<RangePage>>,
-        began: Instant,
-    ) -> Result<Option<(RangeStreamResponse, Self)>, Error> {
-        let page = page.map_err(|error| self.reads.read_failed(error));
-        if !matches!(page, Ok(None)) {
-            self.reads.metrics().server.ranged(page.is_ok(), began.elapsed());
-        }
-        let page = page?;
+        let page = short_or_long(&self.reads, &self.client, &self.position, read_page).await;
+        self.reads.metrics().server.ranged(page.is_ok(), began.elapsed());
+        let (mut response, end, position) = page?;
         authz::check_unchanged(&self.reads.machine(), self.caller.as_ref())?;
         if self.caller.is_none() && self.reads.machine().auth().is_enabled() {
             return Err(oxetcd_auth::AuthError::UserEmpty.into());
         }
-        page.map(|page| Ok((self.response(page)?, self))).transpose()
+        if let Some(PageEnd { revision, count, more }) = end {
+            response = RangeResponse { header: self.reads.header_at(revision), count, more, ..response };
+        }
+        let rest = end.is_none().then(|| RangePages { position, ..self });
+        Ok((RangeStreamResponse { range_response: Some(response) }, rest))
     }
+}
 
-    fn response(&mut self, page: RangePage) -> Result<RangeStreamResponse, Error> {
-        let target = self.reads.limits().max_request_bytes;
-        let size = page.kvs.encoded_len();
-        if size < target / 2 {
-            self.keys = self.keys.saturating_mul(2);
-        }
-        let kvs = page.kvs.decode().map_err(|error| self.reads.read_failed(error))?;
-        let mut response = RangeResponse { kvs, ..Default::default() };
-        if let Some(end) = page.end {
-            response.header = Some(ResponseHeader { revision: end.revision, ..self.reads.header() });
-            (response.more, response.count) = (end.more, end.count);
-        }
-        Ok(RangeStreamResponse { range_response: Some(response) })
+/// The records of the page at `position`, the totals if it is the last, and the position after it.
+fn read_page(
+    _: &Store,
+    position: &Position,
+    work: &Work<'_>,
+) -> oxetcd_mvcc::Result<(RangeResponse, Option<PageEnd>, Position)> {
+    let Position { mut reader, keys, max_bytes } = position.clone();
+    let page = reader.next_page_with(keys, max_bytes, work)?;
+    let RangePage { kvs, end } = page.expect("the last page leaves no position");
+    let keys = if kvs.encoded_len() < max_bytes / 2 { keys.saturating_mul(2) } else { keys };
+    let response = RangeResponse { kvs: kvs.decode()?, ..Default::default() };
+    Ok((response, end, Position { reader, keys, max_bytes }))
+}
+
+/// Tries `read` as a short read, and otherwise repeats it in the background.
+async fn short_or_long<R: Clone + Send + 'static, T: Send + 'static>(
+    reads: &Arc<ReadPath>,
+    client: &Client,
+    request: &R,
+    read: fn(&Store, &R, &Work<'_>) -> oxetcd_mvcc::Result<T>,
+) -> Result<T, Error> {
+    if let Some(done) =
+        read::unless_long(reads, || client.clone(), request, read::short_budget(), read).await?
+    {
+        return Ok(done);
     }
+    let request = request.clone();
+    let long = read::in_background(reads, client, move |reads, pause| {
+        read(reads.machine().clone().store(), &request, &Work::paced(pause))
+    });
+    long.await
 }

@@ -1,7 +1,7 @@
 //! The read path: barrier, permission check, read, second permission check, metrics.
 //!
 //! Whether a read is long is found by trying it. Every read starts on the async worker with the
-//! [`inline_budget`]. If that runs out, it is dropped and repeated [in the background](in_background). A read
+//! [`short_budget`]. If that runs out, it is dropped and repeated [in the background](in_background). A read
 //! that would wait for the disk is first tried as a [small read](as_small_read), which has its own threads
 //! and so never queues behind a long read.
 
@@ -23,7 +23,7 @@ use oxetcd_auth::Caller;
 use oxetcd_limits::{CodePath, Limit};
 use oxetcd_machine::Machine;
 use oxetcd_metrics::{Metrics, Op};
-use oxetcd_mvcc::{Budget, Store, check};
+use oxetcd_mvcc::{Budget, Store, Work, check};
 use prost::Message;
 use std::{
     cell::RefCell,
@@ -41,16 +41,6 @@ pub(super) const SMALL_RECORDS: usize = 16;
 /// The budget of a read that is not long.
 pub(super) fn short_budget() -> Budget {
     Budget::of_records(Limit::ShortReadRecords.cap(SHORT_RECORDS))
-}
-
-/// The budget of a read on an async worker, which must not wait for the disk.
-pub(super) fn inline_budget() -> Budget {
-    short_budget().without_blocking()
-}
-
-/// The budget of a small read.
-pub(super) fn small_budget() -> Budget {
-    short_budget().fetching_at_most(SMALL_RECORDS)
 }
 
 /// What a read of keys needs. A read that continues on another thread, or as a stream, holds a reference to
@@ -95,6 +85,11 @@ impl ReadPath {
         self.log.header()
     }
 
+    /// The header of a response at `revision`.
+    pub(super) fn header_at(&self, revision: i64) -> Option<ResponseHeader> {
+        Some(ResponseHeader { revision, ..self.log.header() })
+    }
+
     pub(super) fn limits(&self) -> &RequestLimits {
         self.log.limits()
     }
@@ -115,14 +110,6 @@ pub(super) enum Query<'a> {
     /// A range in pages. Only its opening passes here; each page is timed when it is read.
     Stream(&'a RangeRequest),
     Txn(&'a TxnRequest),
-}
-
-/// The result of a [`Query`].
-pub(super) trait Outcome {
-    /// Whether the comparisons of a transaction held.
-    fn succeeded(&self) -> Option<bool> {
-        None
-    }
 }
 
 /// Runs `work` on a background thread when it is `client`'s turn. `work` must call the given pause function
@@ -173,35 +160,36 @@ pub(super) async fn as_small_read<T: Send + 'static>(
 }
 
 /// Tries `read` within `budget`: on this worker, or as a small read if it needs the disk. `None` if it is
-/// long.
+/// long. A try may be abandoned, so `read` must have no effects.
 pub(super) async fn unless_long<R: Clone + Send + 'static, T: Send + 'static>(
     reads: &Arc<ReadPath>,
     client: impl FnOnce() -> Client,
     request: &R,
     budget: Budget,
-    read: fn(&Store, &R, Budget) -> oxetcd_mvcc::Result<Option<T>>,
+    read: impl Fn(&Store, &R, &Work<'_>) -> oxetcd_mvcc::Result<T> + Send + 'static,
 ) -> Result<Option<T>, Error> {
-    if let Some(done) =
-        oxetcd_storage::internal::without_blocking(|| read(reads.machine().store(), request, budget))
-    {
+    let attempt = move |reads: &ReadPath, request: &R, budget: Budget| {
+        budget.attempt(|work| read(reads.machine().store(), request, work))
+    };
+    if let Some(done) = oxetcd_storage::internal::without_blocking(|| attempt(reads, request, budget)) {
         return done.map_err(|error| reads.read_failed(error));
     }
     // Boxed to keep the future of every read small.
     Box::pin(async move {
         let request = request.clone();
         let budget = budget.fetching_at_most(SMALL_RECORDS);
-        as_small_read(reads, &client(), move |reads| read(reads.machine().store(), &request, budget)).await
+        as_small_read(reads, &client(), move |reads| attempt(reads, &request, budget)).await
     })
     .await
 }
 
-/// Runs `execute` once the caller may see the result of `query`, and returns the caller with it.
-pub(super) async fn read<T: Outcome, F: Future<Output = Result<T, Error>>>(
+/// Runs `execute` once the caller may see the result of `query`.
+pub(super) async fn read<T, F: Future<Output = Result<T, Error>>>(
     reads: &ReadPath,
     context: &Context,
     query: Query<'_>,
     execute: impl FnOnce(Option<Caller>) -> F,
-) -> Result<(T, Option<Caller>), Error> {
+) -> Result<T, Error> {
     let began = Instant::now();
     let result = async {
         if !query.is_serializable() {
@@ -221,8 +209,8 @@ pub(super) async fn read<T: Outcome, F: Future<Output = Result<T, Error>>>(
             // Authentication was enabled meanwhile, so the result may hold keys that were never public.
             query.authorize(reads, Box::pin(context.caller(&reads.authorizer)).await?)?;
         }
-        query.count(reads, result.as_ref().ok(), executing);
-        Ok((result?, caller))
+        query.count(reads, result.is_ok(), executing);
+        result
     }
     .await;
     query.record_duration(reads, result.is_ok(), began.elapsed());
@@ -246,33 +234,13 @@ impl Query<'_> {
         }?)
     }
 
-    fn count(self, reads: &ReadPath, outcome: Option<&impl Outcome>, executing: Instant) {
-        let metrics = reads.metrics();
-        let mut ranges = 0;
-        let mut count = |range: &RangeRequest| {
-            ranges += 1;
-            if let Some(prefixes) = metrics.prefixes.get() {
-                prefixes.read(&range.key);
-            }
-        };
-        match (self, outcome.and_then(Outcome::succeeded)) {
-            (Query::Range(range), _) => {
-                count(range);
-                metrics.server.ranged(outcome.is_some(), executing.elapsed());
-            }
-            (Query::Stream(range), _) => count(range),
-            (Query::Txn(txn), Some(succeeded)) => {
-                for op in if succeeded { &txn.success } else { &txn.failure } {
-                    if let Some(Request::RequestRange(range)) = &op.request {
-                        count(range);
-                    }
-                }
-            }
-            (Query::Txn(_), None) => {}
+    /// Counts a range. Those of a transaction depend on its outcome, and are left to [`count_branch`].
+    fn count(self, reads: &ReadPath, success: bool, executing: Instant) {
+        if let Query::Range(range) | Query::Stream(range) = self {
+            count_range(reads.metrics(), range);
         }
-        metrics.mvcc.ranges.inc_by(ranges);
-        if ranges > 1 {
-            metrics.mvcc.txns.inc();
+        if let Query::Range(_) = self {
+            reads.metrics().server.ranged(success, executing.elapsed());
         }
     }
 
@@ -296,6 +264,27 @@ impl Query<'_> {
             Query::Txn(txn) => ("read-only txn ", describe::request("Txn", txn.encode_to_vec().into())),
         };
         tracing::warn!(?took, "expected-duration" = ?expected, prefix, request, "apply request took too long");
+    }
+}
+
+fn count_range(metrics: &Metrics, range: &RangeRequest) {
+    metrics.mvcc.ranges.inc();
+    if let Some(prefixes) = metrics.prefixes.get() {
+        prefixes.read(&range.key);
+    }
+}
+
+/// Counts the ranges that a read-only transaction has served.
+pub(super) fn count_branch(metrics: &Metrics, txn: &TxnRequest, succeeded: bool) {
+    let mut ranges = 0;
+    for op in if succeeded { &txn.success } else { &txn.failure } {
+        if let Some(Request::RequestRange(range)) = &op.request {
+            count_range(metrics, range);
+            ranges += 1;
+        }
+    }
+    if ranges > 1 {
+        metrics.mvcc.txns.inc();
     }
 }
 

@@ -3,7 +3,7 @@
 //! The file is never on disk here. It is planned on a consistent view of the engine, which gives its size,
 //! and then sent in order. At the end comes the SHA-256 of all its bytes. Writers are not delayed.
 
-use super::sender::UNREAD_TIMEOUT;
+use super::response::UNREAD_TIMEOUT;
 use crate::{Error, database::OpenView, overload::background};
 use futures::Stream;
 use oxetcd_api::etcdserverpb::SnapshotResponse;

@@ -7,37 +7,11 @@
 
 use crate::status;
 use bytes::Bytes;
-use futures::future::BoxFuture;
 use http::{Extensions, Response};
-use oxetcd_node::{Error, RangeRemainder};
-use oxetcd_transport::server::{
-    Account, Charge,
-    unary::{self, Reply},
-};
+use oxetcd_node::{Encoded, Error};
+use oxetcd_transport::server::{Account, Charge, unary};
 use std::fmt::Display;
 use tonic::{Status, body::Body};
-
-/// The response to a unary call.
-pub(crate) struct Encoded {
-    pub(crate) reply: Reply,
-    /// Records that are read while it is sent, and the bytes that follow them.
-    pub(crate) later: Option<Box<(RangeRemainder, Bytes)>>,
-    /// For a write with deferred reads: the bytes that it holds without them, and a future that builds the
-    /// response again.
-    pub(crate) again: Option<(usize, BoxFuture<'static, Result<Encoded, Status>>)>,
-}
-
-impl From<Reply> for Encoded {
-    fn from(reply: Reply) -> Self {
-        Encoded { reply, later: None, again: None }
-    }
-}
-
-impl Encoded {
-    fn held_bytes(&self) -> usize {
-        self.reply.buffered_bytes() + self.later.as_ref().map_or(0, |later| later.0.working_bytes())
-    }
-}
 
 /// The memory of a unary call.
 pub(crate) struct CallMemory {
@@ -159,16 +133,15 @@ impl CallMemory {
         }
         drop(encoded);
         self.charge = Some(Box::pin(account.wait(bytes, self.request_bytes + idle_bytes)).await);
-        again.await
+        again.await.map_err(status::of)
     }
 
     /// The HTTP response for the result of [`CallMemory::read`] or [`CallMemory::written`].
-    pub(crate) fn respond(self, Encoded { mut reply, later, .. }: Encoded) -> Response<Body> {
-        let later = later.map(|later| *later);
-        let charge = self.charge.or_else(|| Some(self.account.filter(|_| later.is_some())?.charge(0)));
-        if let Some((remainder, tail)) = later {
+    pub(crate) fn respond(self, Encoded { mut reply, remainder, .. }: Encoded) -> Response<Body> {
+        let charge = self.charge.or_else(|| Some(self.account.filter(|_| remainder.is_some())?.charge(0)));
+        if let Some(remainder) = remainder {
             let convert = if self.has_written { not_retried } else { retried };
-            reply.later = Some(remainder.charged_to(charge.clone()).send(tail, convert));
+            reply.later = Some(remainder.send(charge.clone(), self.has_written, convert));
         }
         match charge {
             Some(charge) => {

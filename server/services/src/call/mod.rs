@@ -10,7 +10,7 @@ mod proxy_meter;
 mod until;
 
 pub(crate) use audited::{Audited, WatcherAudit};
-pub(crate) use memory::{CallMemory, Encoded};
+pub(crate) use memory::CallMemory;
 pub(crate) use metered::{Direction, Metered};
 pub use proxy_meter::ProxyMeter;
 pub(crate) use until::Until;

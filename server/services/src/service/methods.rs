@@ -1,15 +1,8 @@
 //! The table of unary methods. Each decodes its request, calls a handle of the member, and encodes the
 //! result.
 
-use super::{
-    HealthService, LocalKv, cluster, election,
-    local::failure,
-    range::{encode_parts, encode_range},
-};
-use crate::{
-    call::{CallMemory, Encoded},
-    status,
-};
+use super::{HealthService, LocalKv, cluster, election, local::failure};
+use crate::{call::CallMemory, status};
 use bytes::Bytes;
 use futures::{TryFutureExt, future::BoxFuture};
 use oxetcd_api::{
@@ -19,8 +12,8 @@ use oxetcd_api::{
 };
 use oxetcd_concurrency::Mutex;
 use oxetcd_mvcc::check::Invalid;
-use oxetcd_node::{Context, Node};
-use oxetcd_transport::server::unary::{self, Reply};
+use oxetcd_node::{Context, Encoded, Error, Node};
+use oxetcd_transport::server::unary;
 use prost::Message;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
@@ -195,19 +188,27 @@ table! {
 }
 
 fn encode(response: Result<impl Message, impl status::IntoStatus>) -> Result<Encoded, Status> {
-    response.map(|response| Reply::of(&response).into()).map_err(status::IntoStatus::into_status)
+    response.map(|response| Encoded::of(&response)).map_err(status::IntoStatus::into_status)
 }
 
 /// Encodes a response that may have very many `items`.
 async fn encode_many<M: Message + 'static>(response: M, items: usize) -> Result<Encoded, Status> {
-    let reply = oxetcd_node::offload_unless_small(items, move || Reply::of(&response)).await;
-    Ok(reply.map_err(status::of)?.into())
+    oxetcd_node::offload_unless_small(items, move || Encoded::of(&response)).await.map_err(status::of)
+}
+
+/// Refuses a response that exceeds gRPC's limit of 4 GiB.
+fn sendable(response: Result<Encoded, Error>) -> Result<Encoded, Status> {
+    let length = response.as_ref().map_or(0, Encoded::message_len);
+    if u32::try_from(length).is_err() {
+        return Err(Status::resource_exhausted(format!("grpc: message too large ({length} bytes)")));
+    }
+    response.map_err(status::of)
 }
 
 async fn put(call: Received<'_>, memory: &mut CallMemory) -> Result<Encoded, Status> {
     let keys = call.node.keys();
     let request = call.decode()?;
-    memory.expect(keys.previous_len_of_put(&request)).await?;
+    memory.expect(call.node.estimates().previous_of_put(&request)).await?;
     let encoded = encode(keys.put(call.context, request).await)?;
     memory.written(encoded).await
 }
@@ -215,8 +216,8 @@ async fn put(call: Received<'_>, memory: &mut CallMemory) -> Result<Encoded, Sta
 async fn delete_range(call: Received<'_>, memory: &mut CallMemory) -> Result<Encoded, Status> {
     let keys = call.node.keys();
     let request = call.decode()?;
-    memory.expect(keys.previous_len_of_delete(&request)).await?;
-    let encoded = encode_parts(keys.delete_range_encoded(call.context, request).await.map_err(status::of)?)?;
+    memory.expect(call.node.estimates().previous_of_delete(&request)).await?;
+    let encoded = sendable(keys.delete_range_encoded(call.context, request).await)?;
     memory.written(encoded).await
 }
 
@@ -225,11 +226,9 @@ async fn txn(call: Received<'_>, memory: &mut CallMemory) -> Result<Encoded, Sta
     let decoded_bytes = decoded_size::of_txn(call.message, call.node.limits().max_message_bytes());
     memory.expect(decoded_bytes.map_err(too_many)?).await?;
     let request = call.decode()?;
-    let run = |request| async move {
-        encode_parts(keys.txn_encoded(call.context, request).await.map_err(status::of)?)
-    };
-    let sort_bytes = keys.sort_bytes_of_txn(call.context, &request).await.map_err(status::of)?;
-    memory.expect_sort(keys.previous_len_of_txn(&request), sort_bytes).await?;
+    let run = |request| async move { sendable(keys.txn_encoded(call.context, request).await) };
+    let sort_bytes = call.node.estimates().sorts_of_txn(call.context, &request).await.map_err(status::of)?;
+    memory.expect_sort(call.node.estimates().previous_of_txn(&request), sort_bytes).await?;
     if oxetcd_mvcc::check::is_read_only(&request) {
         // Boxed to keep the future of every write small.
         return Box::pin(memory.read(|| run(request.clone()))).await;
@@ -242,12 +241,10 @@ async fn range(call: Received<'_>, memory: &mut CallMemory) -> Result<Encoded, S
     let request = call.decode()?;
     if oxetcd_mvcc::internal::needs_sort(&request) {
         // Boxed to keep the future of every read small.
-        let size = Box::pin(call.node.keys().sort_size(call.context, &request)).await.map_err(status::of)?;
-        memory.expect_sort(0, size.peak_bytes).await?;
+        let size = Box::pin(call.node.estimates().sort_of_range(call.context, &request)).await;
+        memory.expect_sort(0, size.map_err(status::of)?.peak_bytes).await?;
     }
-    let read = || async {
-        encode_range(call.node.keys().range_encoded(call.context, &request).await.map_err(status::of)?)
-    };
+    let read = || async { sendable(call.node.keys().range_encoded(call.context, &request).await) };
     memory.read(read).await
 }
 

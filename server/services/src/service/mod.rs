@@ -7,7 +7,6 @@ pub(crate) mod lease;
 mod local;
 pub(crate) mod methods;
 pub(crate) mod preconditions;
-mod range;
 pub(crate) mod range_stream;
 mod reflection;
 mod renewals;

@@ -1,6 +1,6 @@
 //! The events of a message that are read while it is sent.
 
-use crate::{Error, handles::RangeRemainder};
+use crate::{Error, handles::Remainder};
 use bytes::Bytes;
 use oxetcd_transport::server::Charge;
 use oxetcd_watch::Frame;
@@ -34,8 +34,8 @@ impl Feed {
         Feed { ready: buffers.into(), parts: None, charge: None }
     }
 
-    pub(super) fn in_parts(remainder: RangeRemainder, charge: Option<Charge>) -> Self {
-        let parts = remainder.charged_to(charge.clone()).send(Bytes::new(), |error| error);
+    pub(super) fn in_parts(remainder: Box<Remainder>, charge: Option<Charge>) -> Self {
+        let parts = remainder.send(charge.clone(), false, |error| error);
         Feed { ready: VecDeque::new(), parts: Some(parts), charge }
     }
 

@@ -15,10 +15,10 @@ use crate::{
     Error,
     authz::Context,
     handles::{
-        RangeRemainder, ReadPath,
+        ReadPath, Remainder,
         event_reader::{EventReader, previous_len},
         read,
-        segments::Segment,
+        response::Segment,
     },
     overload::{Client, StreamLag},
 };
@@ -256,8 +256,7 @@ impl Lookup {
             LookupResult::Read(messages) => messages,
             LookupResult::Measured(reader, frames) => {
                 let segments = vec![Segment::Events(reader)];
-                let remainder =
-                    RangeRemainder::new(reads, self.client.clone(), self.machine.clone(), segments);
+                let remainder = Remainder::new(reads, self.client.clone(), self.machine.clone(), segments);
                 let charge = self.account.as_ref().map(|account| account.charge(0).into());
                 Feed::in_parts(remainder, charge).divide(frames)
             }

@@ -1,14 +1,19 @@
-//! Estimates the memory that a request's sorts will take, so that the call can reserve that memory before it
-//! runs. A write is measured before it is proposed, and so is never refused once it is committed.
+//! Estimates the memory that a request will take beyond its own size, so that its call can reserve that memory
+//! before it runs. A write is measured before it is proposed, and so is never refused once it is committed.
+//!
+//! Two things can be neither sent in parts nor tried and dropped: a sort, and the previous values that
+//! single-key writes return or write again. The key index knows the size of both.
 
-use super::{Keys, ReadPath, large_range, read};
+use super::{ReadPath, read, response};
 use crate::{
     Error,
-    authz::{self, Context},
+    authz::{self, Authorizer, Context},
     overload::Client,
 };
-use oxetcd_api::etcdserverpb::{RangeRequest, RequestOp, TxnRequest, request_op::Request};
-use oxetcd_mvcc::{Budget, check, internal::SortSize};
+use oxetcd_api::etcdserverpb::{
+    DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest, request_op::Request,
+};
+use oxetcd_mvcc::{Budget, Work, check, internal::SortSize};
 use std::sync::Arc;
 
 /// Smaller sorts need no reservation.
@@ -16,12 +21,45 @@ pub(super) const SMALL_BYTES: usize = 64 << 10;
 /// The budget for measuring one range on an async worker: about as many keys as a small sort has.
 const MEASURING: Budget = Budget::of_records(50);
 
-impl Keys<'_> {
+/// Estimates the memory of requests for keys, as of now.
+#[derive(Clone, Copy)]
+pub struct Estimates<'a> {
+    pub(crate) authorizer: &'a Authorizer,
+    pub(crate) reads: &'a Arc<ReadPath>,
+}
+
+impl Estimates<'_> {
+    /// The size of the previous value that a put would return or write again, in bytes.
+    pub fn previous_of_put(self, put: &PutRequest) -> usize {
+        let copies = usize::from(put.prev_kv) + usize::from(put.ignore_value);
+        if copies > 0 { copies * self.reads.machine().store().record_len(&put.key) } else { 0 }
+    }
+
+    /// The size of the previous value that the deletion of a single key would return, in bytes.
+    pub fn previous_of_delete(self, delete: &DeleteRangeRequest) -> usize {
+        let is_returned = delete.prev_kv && delete.range_end.is_empty();
+        if is_returned { self.reads.machine().store().record_len(&delete.key) } else { 0 }
+    }
+
+    /// The total size of those previous values in the larger branch of a transaction, in bytes.
+    pub fn previous_of_txn(self, txn: &TxnRequest) -> usize {
+        let branches = [&txn.success, &txn.failure].map(|branch| {
+            let lengths = branch.iter().map(|operation| match &operation.request {
+                Some(Request::RequestPut(put)) => self.previous_of_put(put),
+                Some(Request::RequestDeleteRange(delete)) => self.previous_of_delete(delete),
+                Some(Request::RequestTxn(nested)) => self.previous_of_txn(nested),
+                _ => 0,
+            });
+            lengths.sum::<usize>()
+        });
+        branches[0].max(branches[1])
+    }
+
     /// The memory for sorting a range; zero if it needs no reservation.
     ///
     /// # Errors
     /// [`Error::SortTooLarge`].
-    pub async fn sort_size(self, context: &Context, request: &RangeRequest) -> Result<SortSize, Error> {
+    pub async fn sort_of_range(self, context: &Context, request: &RangeRequest) -> Result<SortSize, Error> {
         let size = self.measure_sort(context, request).await?;
         self.check_sort(size.peak_bytes).map(|_| size)
     }
@@ -30,7 +68,7 @@ impl Keys<'_> {
     ///
     /// # Errors
     /// [`Error::SortTooLarge`].
-    pub async fn sort_bytes_of_txn(self, context: &Context, request: &TxnRequest) -> Result<usize, Error> {
+    pub async fn sorts_of_txn(self, context: &Context, request: &TxnRequest) -> Result<usize, Error> {
         let mut peak_bytes = 0;
         for branch in [&request.success, &request.failure] {
             let mut ranges = Vec::new();
@@ -52,7 +90,7 @@ impl Keys<'_> {
     }
 
     async fn measure_sort(self, context: &Context, request: &RangeRequest) -> Result<SortSize, Error> {
-        let size = self.reads.machine().store().try_sort_size(request, MEASURING);
+        let size = MEASURING.attempt(|work| Ok(SortSize::of(self.reads.machine().store(), request, work)))?;
         if size.is_some_and(|size| size.peak_bytes < SMALL_BYTES) || check::range(request).is_err() {
             return Ok(SortSize::default());
         }
@@ -65,7 +103,7 @@ impl Keys<'_> {
         let client = Client::new(caller.as_ref(), context.client);
         let request = request.clone();
         let measure = move |reads: &Arc<ReadPath>, pause: &dyn Fn()| {
-            Ok(reads.machine().store().sort_size(&request, pause))
+            Ok(SortSize::of(reads.machine().store(), &request, &Work::paced(pause)))
         };
         let mut size = match size {
             Some(size) => size,
@@ -76,8 +114,7 @@ impl Keys<'_> {
         }
         // Includes the beginning of the response, which then takes over the reservation without waiting
         // again.
-        size.peak_bytes +=
-            size.unread_bytes.min(large_range::beginning_bytes(self.reads, size.longest_bytes));
+        size.peak_bytes += size.unread_bytes.min(response::beginning_bytes(self.reads, size.longest_bytes));
         Ok(size)
     }
 
