@@ -194,7 +194,7 @@ impl ClusterView {
         let machine = self.database.machine();
         // Skips term 1, in which raft's configuration has all initial members before the member list does.
         // Engine errors are ignored here, because other reads report them.
-        if !self.log.backend().has_quorum_rule() || machine.applied().is_ok_and(|applied| applied.term <= 1) {
+        if !self.log.rules().has_quorum || machine.applied().is_ok_and(|applied| applied.term <= 1) {
             return;
         }
         let Ok(stored) = oxetcd_datadir::members::Membership::stored(machine.buffer()) else { return };

@@ -8,10 +8,8 @@ use crate::{
     cluster_view::ClusterView,
     database::{Database, OpenView},
     health::Health,
-    leader::Lost,
-    log::{Committed, Event, Payload, ReadWaiter, Sink, View},
+    log::{Committed, Event, Payload, Sink, View},
     log_client::LogClient,
-    tasks::Shutdown,
 };
 use arc_swap::Guard;
 use crossbeam_channel::Sender;
@@ -27,7 +25,6 @@ pub(crate) struct LogSink {
     pub(crate) health: Arc<Health>,
     /// The input of the apply loop. `None` ends that loop.
     pub(crate) apply_queue: Sender<Option<Committed>>,
-    pub(crate) shutdown: Shutdown,
     pub(crate) metrics: Arc<Metrics>,
 }
 
@@ -52,10 +49,6 @@ impl Sink for LogSink {
         self.apply_queue.send(Some(committed)).map_err(|_| FatalError::ApplyEnded)
     }
 
-    fn announce(&self, entries: &mut dyn Iterator<Item = (u64, &[u8])>) {
-        self.log.note_revocations(entries);
-    }
-
     fn report(&self, event: Event) {
         match event {
             Event::Progress => self.health.note_progress(),
@@ -75,53 +68,12 @@ impl Sink for LogSink {
         }
     }
 
-    fn release_reads(&self, index: u64, reads: Vec<ReadWaiter>) {
-        self.log.applied_waits().add(index, reads);
-    }
-
-    fn proposal_failed(&self, id: u64) {
-        // The log calls this only for a proposal that was bound to a term which has ended.
-        self.log.waiters().lose(id, Lost::LeaderFailed);
-    }
-
-    fn is_awaited(&self, id: u64) -> bool {
-        self.log.waiters().has(id)
-    }
-
-    fn mark_sent(&self, ids: &mut dyn Iterator<Item = u64>) -> Vec<u64> {
-        self.log.waiters().mark_sent(ids)
-    }
-
-    fn mark_unsent(&self, id: u64) {
-        self.log.waiters().mark_unsent(id);
-    }
-
-    fn is_client_waiting(&self, id: u64) -> bool {
-        self.log.waiters().has_client(id)
-    }
-
     fn is_move_requested(&self, term: u64) -> bool {
         self.health.is_move_requested(term)
     }
 
-    fn is_removed(&self) -> bool {
-        self.shutdown.is_removed()
-    }
-
-    fn applied(&self) -> u64 {
-        self.log.applied()
-    }
-
-    fn unapplied_bytes(&self) -> usize {
-        self.log.unapplied_bytes()
-    }
-
     fn database_bytes(&self) -> u64 {
         self.database.size().in_use_bytes
-    }
-
-    fn wait_applied(&self, index: u64) -> Result<(), FatalError> {
-        self.log.applied_waits().until(index).blocking_recv().map_err(|_| FatalError::ApplyEnded)
     }
 
     fn state(&self) -> Guard<Arc<Machine>> {
@@ -134,10 +86,6 @@ impl Sink for LogSink {
 
     fn guarded_view(&self) -> Result<View, FatalError> {
         Ok(Box::new(OpenView::guarded(&self.database)?))
-    }
-
-    fn fail(&self, error: FatalError) {
-        self.shutdown.fail(error);
     }
 
     fn close(&self) {

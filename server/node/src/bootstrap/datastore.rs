@@ -11,7 +11,7 @@
 
 use crate::{
     DatastoreError, FatalError,
-    log::datastore::{Inbox, Mailbox, Membership, RecordingFlag, reader_id},
+    datastore_log::{Inbox, Mailbox, Membership, RecordingFlag, reader_id},
     overload::{MemoryBudget, datastore_cache_bytes},
 };
 use oxetcd_config::Config;

@@ -11,7 +11,7 @@
 //! stops this startup. So this module runs at every startup, with or without the flag.
 
 use super::{BootOptions, log::Log, markers};
-use crate::{FatalError, MembershipError, log::raft::conf_change};
+use crate::{FatalError, MembershipError, raft_log::conf_change};
 use oxetcd_config::{Config, Url};
 use oxetcd_consensus::raftpb::{Entry, EntryType};
 use oxetcd_datadir::{Marker, members::Membership};

@@ -5,7 +5,7 @@
 //! a snapshot replaces it. A member that joins later therefore receives the bumped database, and does not replay
 //! the log to another revision. A marker file outlives a crash in between, after which all of this is repeated.
 
-use crate::{FatalError, log::raft::conf_change};
+use crate::{FatalError, raft_log::conf_change};
 use oxetcd_consensus::{SnapStore, Wal, driver::snapshot_record, internal::WalEntries, raftpb::EntryType};
 use oxetcd_datadir::{Export, bump, encode_state, members::Membership};
 use oxetcd_machine::{Machine, meta::Applied};

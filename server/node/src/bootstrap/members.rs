@@ -9,7 +9,7 @@
 //! it.
 
 use super::BootOptions;
-use crate::{DataError, FatalError, log::raft::conf_change};
+use crate::{DataError, FatalError, raft_log::conf_change};
 use oxetcd_config::{ClusterState, Config};
 use oxetcd_consensus::{
     RestoredLog,

@@ -131,7 +131,7 @@ fn decide(current: Option<Version>, lowest: Option<Version>, raise: bool) -> Opt
 async fn lowest(log: &LogClient, cluster: &ClusterView) -> Option<Version> {
     // On an external database no member runs etcd, and some listed members may be gone for good. So this
     // member's own version is used.
-    if !log.backend().admits_etcd() {
+    if !log.rules().admits_etcd {
         return meta::version_parts(oxetcd_config::VERSION);
     }
     versions(cluster).await?.into_iter().min()

@@ -155,7 +155,7 @@ impl Maintenance<'_> {
         request: DowngradeRequest,
     ) -> Result<DowngradeResponse, Error> {
         context.require_admin_to_propose(self.authorizer).await?;
-        if !self.log.backend().admits_etcd() {
+        if !self.log.rules().admits_etcd {
             return Err(Error::Unsupported(
                 "no older etcd runs on an external database: restore a snapshot instead",
             ));

@@ -120,7 +120,7 @@ impl V2<'_> {
     /// etcd 3.6 and later crash on any v2 entry, also one that changed nothing. A failed write is only a
     /// read, so a read barrier makes its answer linearizable.
     async fn check_first_write(self, request: &Request) -> Result<bool, Error> {
-        if !self.log.backend().admits_etcd() || self.database.machine().v2().lock().is_in_use() {
+        if !self.log.rules().admits_etcd || self.database.machine().v2().lock().is_in_use() {
             return Ok(false);
         }
         self.sync().await?;
@@ -196,7 +196,7 @@ async fn check_readers(database: &Database, log: &LogClient, cluster: &ClusterVi
         let store = machine.v2().lock();
         (members, store.is_in_use(), store.needs_v2_support())
     };
-    if needs_support || !log.backend().admits_etcd() {
+    if needs_support || !log.rules().admits_etcd {
         return Ok(());
     }
     others.retain(|other| other.id != log.member_id());

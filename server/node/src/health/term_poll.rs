@@ -35,7 +35,7 @@ impl Health {
 
     async fn poll_voters(&self, term: u64) -> bool {
         // A majority of an outdated list need not overlap with a successor's.
-        if !self.log.backend().has_quorum_rule() || self.log.has_unapplied_change() {
+        if !self.log.rules().has_quorum || self.log.has_unapplied_change() {
             return false;
         }
         let voters = self.cluster.voters();

@@ -6,7 +6,7 @@
 //! the core says so.
 
 use super::{Integrity, deferred};
-use crate::{FatalError, log::raft::PeerGate};
+use crate::{FatalError, raft_log::PeerGate};
 use futures::{StreamExt, TryStreamExt, stream};
 use oxetcd_gate::{Sender, StartCheck, Stop};
 use std::sync::Arc;

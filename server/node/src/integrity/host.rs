@@ -19,8 +19,8 @@ use crate::{
         quorum,
     },
     health::MemberReport,
-    log::raft::PeerGate,
     peer::{PeerRequest, routes::MEMBER_REPORT},
+    raft_log::PeerGate,
 };
 use futures::{FutureExt, future::BoxFuture};
 use http::StatusCode;

@@ -30,7 +30,7 @@ pub(crate) use check::check_periodically;
 pub(crate) use gate::{admit_peers, check_joined, check_start};
 
 use crate::{
-    cluster_view::ClusterView, database::Database, log::raft::PeerGate, log_client::LogClient, tasks::Tasks,
+    cluster_view::ClusterView, database::Database, log_client::LogClient, raft_log::PeerGate, tasks::Tasks,
 };
 use hashing::Hashing;
 use oxetcd_config::Config;

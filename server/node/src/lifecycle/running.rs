@@ -104,7 +104,7 @@ impl RunningNode {
         let Components { database, log, cluster, integrity, tasks, .. } = &*self.member;
         let shutdown = tasks.shutdown();
         let config = &self.config;
-        if !log.backend().has_quorum_rule() {
+        if !log.rules().has_quorum {
             enrol(log, cluster, shutdown, &config.member.name, datastore::peer_urls(config)).await?;
         }
         // The startup check compares this member's data with its peers', so the entries in its own log are
@@ -125,7 +125,7 @@ impl RunningNode {
         if database.has_own_records() {
             monitor!(tasks, "bump-marker", [database, cluster], restore_bump_marker(database, &cluster));
         }
-        if log.backend().admits_etcd() {
+        if log.rules().admits_etcd {
             monitor!(tasks, "lenient-peers", [database, cluster], lenient_peers::watch(&database, &cluster));
         }
         monitor!(tasks, "contact", [cluster], contact::watch(&cluster));
@@ -191,9 +191,8 @@ impl RunningNode {
     /// still counts two voters, and needs this member's vote.
     fn time_to_vote(&self) -> Duration {
         let voters = self.member.cluster.voters().len();
-        let may_be_needed = voters == 1
-            && !self.has_joined.load(Ordering::Relaxed)
-            && self.member.log.backend().has_quorum_rule();
+        let may_be_needed =
+            voters == 1 && !self.has_joined.load(Ordering::Relaxed) && self.member.log.rules().has_quorum;
         if may_be_needed { self.config.raft.election_timeout() * VOTING_TIMEOUTS } else { Duration::ZERO }
     }
 

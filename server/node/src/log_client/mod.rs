@@ -1,7 +1,7 @@
 //! The member's client of the replicated log: it proposes entries, waits for them, and knows how far the log
 //! has been committed and applied, and who leads it.
 //!
-//! Requests call it from any thread. The log updates it through the [sink](crate::log_sink), and the apply
+//! Requests call it from any thread. The log settles their proposals and reads here, and the apply
 //! loop reports each batch that it has applied. It does not depend on the database.
 
 mod applied_waits;
@@ -15,7 +15,7 @@ pub use position::Progress;
 use crate::{
     Error,
     leader::Leadership,
-    log::{Log, Replication},
+    log::{ClusterRules, Log, Read, Replication},
     tasks::Shutdown,
 };
 use applied_waits::AppliedWaits;
@@ -40,6 +40,7 @@ pub(crate) struct LogClient {
     cluster_id: u64,
     limits: RequestLimits,
     log: Arc<dyn Log>,
+    rules: ClusterRules,
     ids: RequestIds,
     waiters: Waiters,
     applied_waits: AppliedWaits,
@@ -55,14 +56,16 @@ impl LogClient {
         member_id: u64,
         cluster_id: u64,
         log: Arc<dyn Log>,
+        rules: ClusterRules,
         shutdown: Shutdown,
         metrics: Arc<Metrics>,
     ) -> Self {
         LogClient {
             member_id,
             cluster_id,
-            limits: RequestLimits::new(config, &*log),
+            limits: RequestLimits::new(config, rules),
             log,
+            rules,
             ids: RequestIds::new(member_id),
             waiters: Waiters::default(),
             applied_waits: AppliedWaits::default(),
@@ -79,6 +82,14 @@ impl LogClient {
 
     pub(crate) fn limits(&self) -> &RequestLimits {
         &self.limits
+    }
+
+    pub(crate) fn rules(&self) -> ClusterRules {
+        self.rules
+    }
+
+    pub(crate) fn shutdown(&self) -> &Shutdown {
+        &self.shutdown
     }
 
     pub(crate) fn leadership(&self) -> &Leadership {
@@ -136,9 +147,7 @@ impl LogClient {
         if self.position.is_unavailable.load(Ordering::Relaxed) {
             return ReadBarrier::Unavailable;
         }
-        let (sender, receiver) = oneshot::channel();
-        self.log.read_barrier(sender);
-        ReadBarrier::Waiting(receiver)
+        self.request_read(true)
     }
 
     /// Resolves once a quorum has confirmed the leader. Unlike a read barrier, it does not wait for the apply
@@ -148,9 +157,23 @@ impl LogClient {
             // The only member is a quorum by itself, and cannot have been deposed.
             return self.read_barrier();
         }
-        let (sender, receiver) = oneshot::channel();
-        self.log.confirm_leader(sender);
+        self.request_read(false)
+    }
+
+    fn request_read(&self, needs_state: bool) -> ReadBarrier {
+        let (waiter, receiver) = oneshot::channel();
+        self.log.read(Read { waiter, needs_state });
         ReadBarrier::Waiting(receiver)
+    }
+
+    /// Releases the reads that the log has confirmed: at once, or when the entry at `index` is applied.
+    pub(crate) fn release_reads(&self, index: u64, reads: Vec<Read>) {
+        let waiting = reads.into_iter().filter_map(|Read { waiter, needs_state }| match needs_state {
+            true => Some(waiter),
+            // The waiter may be gone.
+            false => waiter.send(()).ok().and(None),
+        });
+        self.applied_waits.add(index, waiting.collect());
     }
 
     /// Resolves when this member has applied the entry at `index`, or the apply loop has stopped.
@@ -214,7 +237,7 @@ const LARGEST_REQUEST_BYTES: usize = 1000 << 20;
 const LARGEST_REPLICATED_BYTES: usize = 480 << 20;
 
 impl RequestLimits {
-    fn new(config: &Config, log: &dyn Log) -> Self {
+    fn new(config: &Config, rules: ClusterRules) -> Self {
         if config.limits.max_request_bytes > LARGEST_REPLICATED_BYTES {
             tracing::warn!(
                 "max-request-bytes" = config.limits.max_request_bytes,
@@ -226,7 +249,7 @@ impl RequestLimits {
             max_request_bytes: config.limits.max_request_bytes.min(LARGEST_REQUEST_BYTES),
             max_txn_ops: config.limits.max_txn_ops,
             request_timeout: config.raft.request_timeout(),
-            strict_reconfig_check: config.cluster.strict_reconfig_check && log.has_quorum_rule(),
+            strict_reconfig_check: config.cluster.strict_reconfig_check && rules.has_quorum,
             quota_bytes: config.storage.quota_bytes,
             watch_progress_interval_ms: config.limits.watch_progress_interval.as_millis() as u64,
             warn_apply: config.limits.warning_apply,

@@ -120,7 +120,8 @@ impl LogClient {
         self.position.last_change.store(index, Ordering::SeqCst);
     }
 
-    /// Records the lease revocations among `entries`, which are pairs of an index and an encoded request.
+    /// Records the lease revocations among `entries`, which are pairs of an index and an encoded request. A
+    /// log calls this if other members can apply the entries before they are committed here.
     pub(crate) fn note_revocations(&self, entries: &mut dyn Iterator<Item = (u64, &[u8])>) {
         self.position.revocations.record(entries, self.applied());
     }

@@ -139,7 +139,7 @@ impl LogClient {
         }
         // The waiter is registered before the log gets the proposal. The log drops a proposal that has no
         // waiter, and the apply loop may finish it before `propose` returns.
-        let handling = Handling { is_cancellable: class == Class::Write, is_sent: !self.log.marks_sent() };
+        let handling = Handling { is_cancellable: class == Class::Write, is_sent: false };
         let answer = self.waiters.register(id, handling);
         let entry_bytes = data.len();
         if self.log.propose(id, Bytes::from(data), term).is_err() {

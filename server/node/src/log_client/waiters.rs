@@ -27,8 +27,8 @@ pub(crate) type Settled = Result<Outcome, Lost>;
 pub(super) struct Handling {
     /// Whether the proposal is a client's write, which need not enter the log once the client has gone.
     pub(super) is_cancellable: bool,
-    /// Whether the proposal may commit without another [`Waiters::mark_sent`]. It must be set from the start
-    /// if the log will not mark the proposal, which could otherwise commit after it was withdrawn.
+    /// Whether the proposal may commit without another [`Waiters::mark_sent`]. It is set from the start for a
+    /// membership change, which raft does not mark.
     pub(super) is_sent: bool,
 }
 

@@ -88,6 +88,7 @@ impl Components {
             member_id,
             cluster_id,
             parts.log,
+            parts.rules,
             shutdown.clone(),
             metrics.clone(),
         ));
@@ -100,7 +101,7 @@ impl Components {
             let peers = with_raft::transport(
                 config,
                 (member_id, cluster_id),
-                sink.clone(),
+                (sink.clone(), Arc::downgrade(&log)),
                 host,
                 memory,
                 &metrics,
@@ -122,7 +123,6 @@ impl Components {
                 cluster,
                 health,
                 apply_queue,
-                shutdown,
                 metrics: metrics.clone(),
             }
         });

@@ -17,11 +17,9 @@ use crate::{
     clock::Clock,
     database::Database,
     integrity::check_periodically,
-    log::{
-        Log, Sink,
-        raft::{Inbox, MemberHost},
-    },
+    log::{ClusterRules, Log, Sink},
     peer::Dialer,
+    raft_log::{Inbox, MemberHost, PeerGate},
     space::{auto_defrag, quota},
     tasks::{self, monitor},
     workers::{
@@ -80,11 +78,12 @@ struct Parts {
     compaction: Option<Compaction>,
     index_cache: Option<IndexCache>,
     log: Arc<dyn Log>,
+    rules: ClusterRules,
     /// Receives the raft messages of peers. With another log it is closed.
     peer_inbox: Inbox,
     peer_host: WrapHost,
     snap_dir: Option<HeldDir>,
-    gate: Option<Arc<crate::log::raft::PeerGate>>,
+    gate: Option<Arc<PeerGate>>,
     /// After a forced start, the index of the entry that removes the last other member.
     alone_at: Option<u64>,
     metrics: Arc<Metrics>,
@@ -183,14 +182,8 @@ fn spawn_tasks(config: &Config, member: &Components, clock: Clock) {
 }
 
 fn spawn_monitors(config: &Config, member: &Components) {
-    let Components { database, log, cluster, health, tasks, metrics, .. } = member;
-    let transfer = LeadershipTransfer {
-        log: log.clone(),
-        cluster: cluster.clone(),
-        health: health.clone(),
-        metrics: metrics.clone(),
-        has_autopilot: member.autopilot.is_some(),
-    };
+    let Components { database, log, cluster, tasks, .. } = member;
+    let transfer = leadership_transfer(member);
     // Where members share their records, the log makes a leader that cannot store them step down.
     let may_transfer = config.features.enabled("SlowDiskHandover") && database.has_own_records();
     monitor!(
@@ -199,16 +192,6 @@ fn spawn_monitors(config: &Config, member: &Components) {
         [database, log, transfer],
         watch_database(&database, &log, &transfer, may_transfer)
     );
-    if log.backend().has_own_disk() {
-        monitor!(tasks, "slow-disk", [transfer, config], transfer.watch_disk(config));
-        let may_redirect = config.features.enabled("RedirectClients");
-        monitor!(
-            tasks,
-            "redirection",
-            [log, cluster, health, metrics],
-            check_self(&log, &cluster, &health, &metrics, may_redirect)
-        );
-    }
     if let Some(autopilot) = &member.autopilot {
         monitor!(tasks, "autopilot", [autopilot], autopilot.run());
     }
@@ -236,6 +219,31 @@ fn spawn_monitors(config: &Config, member: &Components) {
         if config.storage.auto_disarm_nospace {
             monitor!(tasks, "auto-disarm", [database, log], AutoDisarm { database, log, quota_bytes }.run());
         }
+    }
+}
+
+/// Spawns the monitors of a member that writes its own copy of the log, and whose disk can therefore be slow
+/// or hang. Its log must report [`Event::Progress`](crate::log::Event::Progress).
+fn spawn_disk_monitors(config: &Config, member: &Components) {
+    let Components { log, cluster, health, tasks, metrics, .. } = member;
+    let transfer = leadership_transfer(member);
+    monitor!(tasks, "slow-disk", [transfer, config], transfer.watch_disk(config));
+    let may_redirect = config.features.enabled("RedirectClients");
+    monitor!(
+        tasks,
+        "redirection",
+        [log, cluster, health, metrics],
+        check_self(&log, &cluster, &health, &metrics, may_redirect)
+    );
+}
+
+fn leadership_transfer(member: &Components) -> LeadershipTransfer {
+    LeadershipTransfer {
+        log: member.log.clone(),
+        cluster: member.cluster.clone(),
+        health: member.health.clone(),
+        metrics: member.metrics.clone(),
+        has_autopilot: member.autopilot.is_some(),
     }
 }
 

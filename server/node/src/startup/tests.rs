@@ -6,10 +6,12 @@ use crate::{
     bootstrap::HeldDir,
     clock::Clock,
     log::{
-        Committed, DecidedChange, Entry, Event, Log, Payload, ReadWaiter, Replication, Sink, Stopped,
-        raft::Inbox,
+        CheckpointTime, ClusterRules, Committed, DecidedChange, Entry, Event, Log, Payload, Read,
+        Replication, Sink, Stopped,
     },
+    log_sink::LogSink,
     peer::Dialer,
+    raft_log::Inbox,
 };
 use bytes::Bytes;
 use futures::{StreamExt, stream};
@@ -39,7 +41,7 @@ const TERM: u64 = 1;
 /// The log of a sole member, which commits each proposal at once and stores nothing.
 #[derive(Default)]
 pub(crate) struct MemoryLog {
-    sink: OnceLock<Weak<dyn Sink>>,
+    sink: OnceLock<Weak<LogSink>>,
     last_index: Mutex<u64>,
     barriers: AtomicU64,
     /// Large proposals are only counted, so they stay in flight.
@@ -52,7 +54,7 @@ pub(crate) struct MemoryLog {
 }
 
 impl MemoryLog {
-    fn sink(&self) -> Result<Arc<dyn Sink>, Stopped> {
+    fn sink(&self) -> Result<Arc<LogSink>, Stopped> {
         self.sink.get().and_then(Weak::upgrade).ok_or(Stopped)
     }
 
@@ -68,19 +70,10 @@ impl MemoryLog {
 }
 
 impl Log for MemoryLog {
-    fn has_quorum_rule(&self) -> bool {
-        true
-    }
-
-    fn admits_etcd(&self) -> bool {
-        true
-    }
-
-    fn has_own_disk(&self) -> bool {
-        true
-    }
-
-    fn propose(&self, _: u64, data: Bytes, term: Option<u64>) -> Result<(), Stopped> {
+    fn propose(&self, id: u64, data: Bytes, term: Option<u64>) -> Result<(), Stopped> {
+        if !self.sink()?.log.waiters().mark_sent(&mut std::iter::once(id)).is_empty() {
+            return Ok(());
+        }
         if InternalRaftRequest::decode(data.clone()).is_ok_and(|request| request.lease_revoke.is_some()) {
             self.revocations.lock().push(term);
         }
@@ -96,10 +89,10 @@ impl Log for MemoryLog {
         self.append(Payload::Change(Box::new(DecidedChange { id, verdict: Ok(change), conf_state })))
     }
 
-    fn read_barrier(&self, waiter: ReadWaiter) {
+    fn read(&self, read: Read) {
         self.barriers.fetch_add(1, Ordering::Relaxed);
         if let Ok(sink) = self.sink() {
-            sink.release_reads(*self.last_index.lock(), vec![waiter]);
+            sink.log.release_reads(*self.last_index.lock(), vec![read]);
         }
     }
 
@@ -117,7 +110,7 @@ impl Log for MemoryLog {
 
     fn applied(&self, _: u64) {}
 
-    fn checkpoint(&self, _: &dyn Sink, _: crate::log::CheckpointTime) -> Result<(), FatalError> {
+    fn checkpoint(&self, _: &dyn Sink, _: u64, _: CheckpointTime) -> Result<(), FatalError> {
         Ok(())
     }
 
@@ -175,9 +168,9 @@ async fn the_request_limit_stays_below_the_largest_record() -> Outcome {
     Ok(())
 }
 
-/// The log on a database is such a log. A client would repeat a withdrawn write.
+/// A client would repeat a withdrawn write.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_proposal_is_withdrawn_from_a_log_that_does_not_mark_them() -> Outcome {
+async fn no_proposal_is_withdrawn_after_the_log_has_marked_it() -> Outcome {
     with_member(async |node, log| {
         log.drops_large.store(true, Ordering::Relaxed);
         let put = Some(PutRequest::new("key", vec![0; 2000]));
@@ -230,6 +223,7 @@ fn parts(
         machine: Machine::open(buffer, super::lease_config(config), oxetcd_mvcc::Store::open)?.0,
         compaction: None,
         log,
+        rules: ClusterRules { has_quorum: true, admits_etcd: true },
         index_cache: None,
         peer_inbox: Inbox::new().0,
         peer_host: Box::new(|host| Arc::new(host)),
@@ -260,7 +254,7 @@ async fn with_member_and_flags(
     let install = Box::new(|_: &_, _: &_, _: &_| unreachable!("this log sends no snapshots"));
     let Started { member, threads, watching: _watching, .. } =
         start(&config, parts, install, |_| ("log", move || _ = stopped.recv()))?;
-    let sink: Arc<dyn Sink> = member.sink.clone();
+    let sink = member.sink.clone();
     log.sink.get_or_init(|| Arc::downgrade(&sink));
     sink.report(Event::Term(TERM));
     sink.report(Event::Leader { leader: ID, term: TERM });

@@ -4,11 +4,10 @@ use super::{Parts, Started, start};
 use crate::{
     FatalError,
     bootstrap::datastore::{Loaded, peer_urls},
-    log::{
-        datastore::{Calls, DatastoreHost, DatastoreLog, LogLoop, Membership},
-        raft::Inbox,
-    },
+    datastore_log::{Calls, DatastoreHost, DatastoreLog, LogLoop, Membership},
+    log::ClusterRules,
     peer::Dialer,
+    raft_log::Inbox,
 };
 use oxetcd_config::Config;
 use oxetcd_datastore::{self as datastore, Leader, Replica};
@@ -31,6 +30,7 @@ pub(crate) fn run_on_datastore(
         machine,
         compaction,
         log: Arc::new(DatastoreLog { mailbox: mailbox.clone(), max_learners: config.cluster.max_learners }),
+        rules: ClusterRules { has_quorum: false, admits_etcd: false },
         index_cache: None,
         peer_inbox: Inbox::new().0,
         peer_host: Box::new(|member| Arc::new(DatastoreHost { member, mailbox, engine: registry })),
@@ -62,6 +62,7 @@ pub(crate) fn run_on_datastore(
             engine,
             peers: member.cluster.transport().clone(),
             sink: member.sink.clone(),
+            client: member.log.clone(),
             election_timeout: raft.election_timeout(),
             member_timeout: config.datastore.member_timeout,
         };
@@ -69,7 +70,7 @@ pub(crate) fn run_on_datastore(
             let _closing = closing;
             match tokio::runtime::Builder::new_current_thread().enable_all().build() {
                 Ok(runtime) => runtime.block_on(log.run(inbox)),
-                Err(error) => log.sink.fail(error.into()),
+                Err(error) => log.client.shutdown().fail(error),
             }
         })
     })

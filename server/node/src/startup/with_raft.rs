@@ -1,22 +1,20 @@
 //! Assembles a member whose log is raft.
 
-use super::{Parts, Started, WrapHost, lease_config, start};
+use super::{Parts, Started, WrapHost, lease_config, spawn_disk_monitors, start};
 use crate::{
     FatalError,
     bootstrap::{Booted, StopExport, markers},
     coordination::data_loss::listen_if_alone,
     integrity::admit_peers,
-    log::{
-        Sink,
-        raft::{
-            BacklogLimit, Inbox, MemberHost, PeerGate, PurgeStatus, RaftLog, RaftLoop, ReadsUpTo,
-            Snapshotter, WalSpace,
-        },
-    },
+    log::{ClusterRules, Sink},
     log_client::LogClient,
     overload::MemoryBudget,
     peer::Dialer,
     protocol::snapshots::Snapshots,
+    raft_log::{
+        BacklogLimit, Inbox, MemberHost, PeerGate, PurgeStatus, RaftLog, RaftLoop, ReadsUpTo, Snapshotter,
+        WalSpace,
+    },
     workers::{Install, SnapshotInstall},
 };
 use oxetcd_config::Config;
@@ -84,6 +82,7 @@ pub(crate) fn run(
         compaction: booted.compaction,
         index_cache: Some(booted.index_cache),
         log: Arc::new(RaftLog { inbox: inbox.clone(), snapshotter }),
+        rules: ClusterRules { has_quorum: true, admits_etcd: true },
         peer_inbox: inbox,
         peer_host: Box::new(|host| Arc::new(MemberHost { gate: host_gate, ..host })),
         snap_dir: Some(snap_dir),
@@ -112,6 +111,7 @@ pub(crate) fn run(
             has_met_unlisted_peer: stored.has(Refusal::UnlistedPeer),
             inbox: inputs,
             sink: member.sink.clone(),
+            client: member.log.clone(),
             snapshot_wanted,
             metrics: member.metrics.clone(),
             logged_bytes,
@@ -122,6 +122,7 @@ pub(crate) fn run(
         };
         ("raft", move || raft.run())
     })?;
+    spawn_disk_monitors(config, &started.member);
     Ok((started, booted.stop_export))
 }
 
@@ -129,7 +130,7 @@ pub(crate) fn run(
 pub(super) fn transport(
     config: &Config,
     (id, cluster_id): (u64, u64),
-    sink: Weak<dyn Sink>,
+    (sink, client): (Weak<dyn Sink>, Weak<LogClient>),
     (inbox, wrap_host): (Inbox, WrapHost),
     memory: MemoryBudget,
     metrics: &Arc<Metrics>,
@@ -138,7 +139,8 @@ pub(super) fn transport(
     let urls = config.cluster.advertise_peer.iter().map(ToString::to_string).collect();
     let snap_dir = config.member.data_dir.join("member").join("snap");
     let backlog = BacklogLimit::new(memory.follower_backlog_bytes());
-    let host = MemberHost { sink, inbox, gate: None, id, snap_dir, metrics: metrics.clone(), backlog };
+    let host =
+        MemberHost { sink, client, inbox, gate: None, id, snap_dir, metrics: metrics.clone(), backlog };
     let mut options = PeerConfig::new(id, cluster_id, urls, oxetcd_config::VERSION);
     options.dial_timeout = Duration::from_secs(1) + config.raft.election_timeout();
     options.read_timeout = config.raft.read_timeout;

@@ -137,7 +137,7 @@ impl Source for MemberSource {
     fn catch_up(&self) -> BoxFuture<'static, Option<u64>> {
         let log = self.log.clone();
         // A sole member of raft is never behind, which also holds after its log has stopped.
-        let is_sole = log.backend().has_quorum_rule()
+        let is_sole = log.rules().has_quorum
             && self.cluster.members().iter().all(|member| member.id == log.member_id());
         async move {
             if !is_sole {

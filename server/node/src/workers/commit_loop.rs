@@ -105,7 +105,7 @@ impl Worker {
         let is_downgraded = is_downgraded(&self.database);
         let needs_snapshot = is_downgraded && !self.database.is_downgrade_saved();
         let when = if needs_snapshot { CheckpointTime::Now } else { CheckpointTime::WhenDue };
-        self.log.backend().checkpoint(&*self.sink, when)?;
+        self.log.backend().checkpoint(&*self.sink, self.log.applied(), when)?;
         // `Now` saves nothing if the newest snapshot is at the applied index, and so covers the downgrade
         // already. A volatile engine saves no snapshot at all. Otherwise the snapshot's file is durable now,
         // but its WAL record is only queued for the raft loop, which handles it before a later stop request.

@@ -50,5 +50,5 @@ fn connected(log: &LogClient, cluster: &ClusterView, leader: u64, began: Instant
     }
     let members = cluster.members();
     let reached = members.iter().filter(|member| member.id == log.member_id() || since(member.id)).count();
-    reached > members.len() / 2 || !log.backend().has_quorum_rule() || log.is_sole_leader()
+    reached > members.len() / 2 || !log.rules().has_quorum || log.is_sole_leader()
 }

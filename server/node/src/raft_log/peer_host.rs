@@ -7,6 +7,7 @@ use super::{
 use crate::{
     FatalError,
     log::{Event, Sink},
+    log_client::LogClient,
     overload::background,
 };
 use bytes::Bytes;
@@ -30,8 +31,9 @@ use tokio::sync::{mpsc, oneshot};
 /// Connects the transport to the raft loop and the member. After the member has stopped, messages are
 /// dropped.
 pub(crate) struct MemberHost {
-    /// Weak, because the member owns the transport.
+    /// These two are weak, because the member owns the transport.
     pub(crate) sink: Weak<dyn Sink>,
+    pub(crate) client: Weak<LogClient>,
     /// The raft loop. It ends before the transport only when the member stops.
     pub(crate) inbox: Inbox,
     /// The integrity gate, through which raft messages reach the inbox; `None` on an external database.
@@ -47,7 +49,7 @@ pub(crate) struct MemberHost {
 
 impl MemberHost {
     fn is_backlogged(&self) -> bool {
-        let unapplied_bytes = self.sink.upgrade().map_or(0, |sink| sink.unapplied_bytes());
+        let unapplied_bytes = self.client.upgrade().map_or(0, |client| client.unapplied_bytes());
         self.backlog.must_shed(unapplied_bytes + self.inbox.append_bytes())
     }
 }

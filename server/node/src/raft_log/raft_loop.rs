@@ -11,7 +11,9 @@ use super::{
 };
 use crate::{
     DataLoss, Divergence, FatalError, MembershipError,
-    log::{Committed, Entry, Event, Payload, Read, Sink, Snapshot},
+    leader::Lost,
+    log::{Committed, Entry, Event, Payload, Sink, Snapshot},
+    log_client::LogClient,
 };
 use bytes::Bytes;
 use oxetcd_consensus::{
@@ -40,6 +42,7 @@ pub(crate) struct RaftLoop {
     pub(crate) gate: Arc<PeerGate>,
     pub(crate) inbox: Rounds,
     pub(crate) sink: Arc<dyn Sink>,
+    pub(crate) client: Arc<LogClient>,
     /// Asks the [`Snapshotter`](super::Snapshotter) for a snapshot.
     pub(crate) snapshot_wanted: Arc<AtomicBool>,
     /// Counts appended entries for the snapshotter.
@@ -66,7 +69,7 @@ impl RaftLoop {
             if let Some((refusal, subject)) = Refusal::of_halted(self.replica.node()) {
                 sink.report(Event::Refused(refusal, subject));
             }
-            sink.fail(explain(self.replica.node(), error));
+            self.client.shutdown().fail(explain(self.replica.node(), error));
         }
         // Without raft, this member can no longer know that its state is current.
         sink.report(Event::LocalReads(false));
@@ -81,7 +84,8 @@ impl RaftLoop {
         #[cfg(feature = "failpoints")]
         super::failpoints::sabotage(&mut self.replica);
         let peers = self.peers.clone();
-        let host = ReplicaHost { sink, peers: &peers };
+        let client = self.client.clone();
+        let host = ReplicaHost { client: &client, peers: &peers };
         let started = Instant::now();
         let mut stop = false;
         let mut round = Vec::new();
@@ -144,7 +148,7 @@ impl RaftLoop {
         // Followers may commit and apply these entries while this member still syncs them. A lease renewal
         // must know by then that a revocation is among them.
         if let Work::Append { entries, .. } = &work {
-            sink.announce(&mut entries.iter().map(|entry| (entry.index(), entry.data())));
+            self.client.note_revocations(&mut entries.iter().map(|entry| (entry.index(), entry.data())));
         }
         let before_bytes = self.wal.written_bytes();
         // This writes snapshots, their records and appends, and syncs them where the replica asks for it. It
@@ -190,7 +194,12 @@ impl RaftLoop {
             Work::Apply(entries) => {
                 sink.commit(Committed::Entries(entries.into_iter().map(data_entry).collect()))?
             }
-            Work::AwaitApplied(index) => sink.wait_applied(index)?,
+            Work::AwaitApplied(index) => self
+                .client
+                .applied_waits()
+                .until(index)
+                .blocking_recv()
+                .map_err(|_| FatalError::ApplyEnded)?,
             Work::ChangeMembers(entry) => {
                 // The replica has waited until all earlier entries are applied, and no later entry is queued
                 // yet. So this is the member list as of the previous entry, as on every other member.
@@ -204,13 +213,16 @@ impl RaftLoop {
                 }]))?;
             }
             Work::OfferSnapshot => self.snapshot_wanted.store(true, Ordering::Relaxed),
-            Work::ServeReads { index, reads } => Read::release(self.inbox.reads.take(&reads), index, sink),
+            Work::ServeReads { index, reads } => {
+                self.client.release_reads(index, self.inbox.reads.take(&reads))
+            }
             // Dropping a waiter fails its read.
             Work::FailReads(reads) => {
                 let failed = self.inbox.reads.take(&reads);
                 self.metrics.server.read_indexes_failed.inc_by(u64::from(!failed.is_empty()));
             }
-            Work::FailProposal(id) => sink.proposal_failed(id),
+            // The proposal was bound to a term that has ended.
+            Work::FailProposal(id) => self.client.waiters().lose(id, Lost::LeaderFailed),
             Work::Report(event) => self.report(event, sink),
         }
         Ok(())
@@ -282,32 +294,32 @@ fn is_manual_transfer(message: &Message) -> bool {
     message.r#type() == MessageType::MsgTimeoutNow && message.context() != AUTOMATIC
 }
 
-// Answers the replica's questions from the sink and the transport.
+// Answers the replica's questions from the log client and the transport.
 
 pub(super) struct ReplicaHost<'a> {
-    pub(super) sink: &'a dyn Sink,
+    pub(super) client: &'a LogClient,
     pub(super) peers: &'a Peers,
 }
 
 impl Host<ReadsUpTo> for ReplicaHost<'_> {
     fn applied(&self) -> u64 {
-        self.sink.applied()
+        self.client.applied()
     }
 
     fn is_awaited(&self, id: u64) -> bool {
-        self.sink.is_awaited(id)
+        self.client.waiters().has(id)
     }
 
     fn is_client_waiting(&self, id: u64) -> bool {
-        self.sink.is_client_waiting(id)
+        self.client.waiters().has_client(id)
     }
 
     fn mark_sent(&self, ids: &mut dyn Iterator<Item = u64>) -> Vec<u64> {
-        self.sink.mark_sent(ids)
+        self.client.waiters().mark_sent(ids)
     }
 
     fn mark_unsent(&self, id: u64) {
-        self.sink.mark_unsent(id);
+        self.client.waiters().mark_unsent(id);
     }
 
     /// Always true. The replica repeats only an entry that it has proved unable to commit, and never outside
@@ -333,7 +345,7 @@ impl Host<ReadsUpTo> for ReplicaHost<'_> {
     }
 
     fn is_removed(&self) -> bool {
-        self.sink.is_removed()
+        self.client.shutdown().is_removed()
     }
 }
 
@@ -362,7 +374,7 @@ mod tests {
         ];
         with_member(async |node, log| {
             let client = &node.0.log;
-            let host = ReplicaHost { sink: &*node.0.sink, peers: node.0.cluster.transport() };
+            let host = ReplicaHost { client, peers: node.0.cluster.transport() };
             log.drops_all.store(true, Ordering::Relaxed);
             let mut proposals = vec![
                 client.submit_v2(Request::default(), None)?,

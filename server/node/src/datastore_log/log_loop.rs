@@ -9,7 +9,9 @@ use super::{
 };
 use crate::{
     DatastoreError, FatalError,
+    leader::Lost,
     log::{Committed, Entry, Event, MemberProgress, Payload, Read, Replication, Sink},
+    log_client::LogClient,
 };
 use oxetcd_datastore::{self as datastore, FollowerStatus, Leader, Output, Replica};
 use oxetcd_machine::MemberChange;
@@ -33,6 +35,7 @@ pub(crate) struct LogLoop {
     pub(crate) engine: Arc<CachedEngine>,
     pub(crate) peers: Peers,
     pub(crate) sink: Arc<dyn Sink>,
+    pub(crate) client: Arc<LogClient>,
     pub(crate) election_timeout: Duration,
     /// A member that is silent for this long is removed.
     pub(crate) member_timeout: Duration,
@@ -59,7 +62,7 @@ impl LogLoop {
     pub(crate) async fn run(self, mut inbox: Inbox) {
         let now = Instant::now();
         let mut worker = Worker {
-            delivered: self.sink.applied(),
+            delivered: self.client.applied(),
             parts: self,
             started: now,
             leader: 0,
@@ -109,7 +112,12 @@ impl Worker {
     fn handle(&mut self, now: Duration, mail: Mail) -> Result<(), FatalError> {
         let replica = &mut self.parts.replica;
         match mail {
-            Mail::Propose { id, entry, term } => replica.propose(now, id, entry, term),
+            Mail::Propose { id, entry, term } => {
+                let withdrawn = self.parts.client.waiters().mark_sent(&mut std::iter::once(id));
+                if withdrawn.is_empty() {
+                    replica.propose(now, id, entry, term);
+                }
+            }
             Mail::Read(read) => replica.read(now, read),
             Mail::Step { from, sessions, message } => {
                 if !replica.step_in_session(now, from, sessions, message) {
@@ -135,10 +143,10 @@ impl Worker {
             self.evict();
         }
         self.registrations.refresh(&mut self.parts, now, now - self.started);
-        let LogLoop { replica, sink, calls, .. } = &mut self.parts;
-        replica.applied(sink.applied());
+        let LogLoop { replica, client, calls, .. } = &mut self.parts;
+        replica.applied(client.applied());
         let mut messages = Vec::new();
-        let outputs = replica.poll(now - self.started, &|id| sink.is_awaited(id));
+        let outputs = replica.poll(now - self.started, &|id| client.waiters().has(id));
         for recovery in replica.take_recovery() {
             calls.recover(recovery);
         }
@@ -154,9 +162,9 @@ impl Worker {
                     self.parts.peers.send(std::mem::take(&mut messages));
                     self.deliver(first_index, term, entries)?;
                 }
-                Output::Release(index, reads) => Read::release(reads, index, &*self.parts.sink),
+                Output::Release(index, reads) => self.parts.client.release_reads(index, reads),
                 Output::Leader { id, term } => self.leader_changed(id, term),
-                Output::Rejected(id) => self.parts.sink.proposal_failed(id),
+                Output::Rejected(id) => self.parts.client.waiters().lose(id, Lost::LeaderFailed),
                 Output::Stop(stop) => return Err(DatastoreError::from(stop).into()),
             }
         }
@@ -273,7 +281,7 @@ impl Worker {
 
     /// Reports why the loop has ended, lets the member apply the delivered entries, and closes the engine.
     async fn finish(self, failure: Option<FatalError>, inbox: Inbox) {
-        let LogLoop { calls, replica, sink, engine, election_timeout: limit, .. } = self.parts;
+        let LogLoop { calls, replica, sink, client, engine, election_timeout: limit, .. } = self.parts;
         if failure.is_some() {
             engine.set_leader_term(None);
             sink.report(Event::Leader { leader: 0, term: self.term });
@@ -285,10 +293,10 @@ impl Worker {
             }
         };
         let failure = halt::if_rolled_back(&*calls.store, &replica, failure, limit, stopped).await;
-        let has_failed = failure.map(|error| sink.fail(error)).is_some();
+        let has_failed = failure.map(|error| client.shutdown().fail(error)).is_some();
         sink.close();
         let deadline = Instant::now() + limit;
-        while !has_failed && sink.applied() < self.delivered && Instant::now() < deadline {
+        while !has_failed && client.applied() < self.delivered && Instant::now() < deadline {
             sleep(Duration::from_millis(5)).await;
         }
         engine.close();

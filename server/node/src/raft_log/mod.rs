@@ -26,8 +26,10 @@ pub(crate) use raft_loop::RaftLoop;
 pub(crate) use snapshots::Snapshotter;
 pub(crate) use wal_space::WalSpace;
 
-use super::{Log, MemberProgress, Read, ReadWaiter, Replication, Sink, Stopped};
-use crate::FatalError;
+use crate::{
+    FatalError,
+    log::{CheckpointTime, Log, MemberProgress, Read, Replication, Sink, Stopped},
+};
 use bytes::Bytes;
 use inbox::{Input, Mail};
 use oxetcd_consensus::node::{PeerProgress, Status};
@@ -51,36 +53,16 @@ impl RaftLog {
 }
 
 impl Log for RaftLog {
-    fn has_quorum_rule(&self) -> bool {
-        true
-    }
-
-    fn admits_etcd(&self) -> bool {
-        true
-    }
-
-    fn has_own_disk(&self) -> bool {
-        true
-    }
-
     fn propose(&self, id: u64, data: Bytes, term: Option<u64>) -> Result<(), Stopped> {
         self.inbox.send(Input::Propose { id, data, term }).then_some(()).ok_or(Stopped)
-    }
-
-    fn marks_sent(&self) -> bool {
-        true
     }
 
     fn propose_change(&self, id: u64, change: MemberChange) -> Result<(), Stopped> {
         self.inbox.send(Input::ConfChange(conf_change::encode(id, change))).then_some(()).ok_or(Stopped)
     }
 
-    fn read_barrier(&self, waiter: ReadWaiter) {
-        self.inbox.read(Read { waiter, needs_state: true });
-    }
-
-    fn confirm_leader(&self, waiter: ReadWaiter) {
-        self.inbox.read(Read { waiter, needs_state: false });
+    fn read(&self, read: Read) {
+        self.inbox.read(read);
     }
 
     fn expire_reads(&self, deadline: Instant) -> bool {
@@ -108,8 +90,8 @@ impl Log for RaftLog {
         self.inbox.send(Input::Applied(index));
     }
 
-    fn checkpoint(&self, sink: &dyn Sink, when: super::CheckpointTime) -> Result<(), FatalError> {
-        self.snapshotter.run(sink, &self.inbox, when)
+    fn checkpoint(&self, sink: &dyn Sink, applied: u64, when: CheckpointTime) -> Result<(), FatalError> {
+        self.snapshotter.run(sink, &self.inbox, applied, when)
     }
 
     fn stop(&self) {

@@ -45,7 +45,13 @@ pub(crate) struct Snapshotter {
 impl Snapshotter {
     /// Offers raft a snapshot if a member needs one, and saves a snapshot if one is due. An offered snapshot
     /// releases no log, so it needs no sync.
-    pub(super) fn run(&self, sink: &dyn Sink, inbox: &Inbox, when: CheckpointTime) -> Result<(), FatalError> {
+    pub(super) fn run(
+        &self,
+        sink: &dyn Sink,
+        inbox: &Inbox,
+        applied: u64,
+        when: CheckpointTime,
+    ) -> Result<(), FatalError> {
         if self.is_wanted.swap(false, Ordering::Relaxed) {
             // Only the metadata: the database is read when the message is sent.
             let mut snapshot = sink.view()?.raft_snapshot()?;
@@ -56,7 +62,7 @@ impl Snapshotter {
             self.logged_bytes.load(Ordering::Relaxed) >= Limit::SnapshotIntervalBytes.cap(INTERVAL_BYTES),
         );
         let mut snapshots = self.snapshots.lock();
-        if when == CheckpointTime::Now || snapshots.is_due(sink.applied(), is_log_large) {
+        if when == CheckpointTime::Now || snapshots.is_due(applied, is_log_large) {
             snapshots.save(&mut Saving { snapshotter: self, sink, inbox, saved: None })?;
         }
         Ok(())

@@ -3,7 +3,7 @@
 //! are registered in the database. The session ids expose a peer that runs on a copy of the database.
 
 use super::{Mail, Mailbox};
-use crate::log::raft::MemberHost;
+use crate::raft_log::MemberHost;
 use futures::{FutureExt, future::BoxFuture};
 use oxetcd_consensus::raftpb::{self, MessageType};
 use oxetcd_datastore::{Message, SessionIds};

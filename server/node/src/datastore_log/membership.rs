@@ -3,10 +3,7 @@
 //! A change is stored as the learner limit of its proposer (four bytes, big-endian), followed by etcd's
 //! encoding. All members therefore reach the same verdict, even if their own limits differ.
 
-use crate::{
-    ConfChangeError, FatalError,
-    log::{DecidedChange, raft::conf_change},
-};
+use crate::{ConfChangeError, FatalError, log::DecidedChange, raft_log::conf_change};
 use bytes::{Buf, BufMut, Bytes};
 use oxetcd_consensus::raftpb::{self, ConfState};
 use oxetcd_datastore::Entry;

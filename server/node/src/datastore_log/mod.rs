@@ -17,8 +17,10 @@ pub(crate) use log_loop::LogLoop;
 pub(crate) use membership::{Membership, reader_id};
 pub(crate) use peer_host::DatastoreHost;
 
-use super::{Log, Read, ReadWaiter, Replication, Sink, Stopped};
-use crate::FatalError;
+use crate::{
+    FatalError,
+    log::{CheckpointTime, Log, Read, Replication, Sink, Stopped},
+};
 use bytes::Bytes;
 use oxetcd_datastore::{Entry, Message, SessionIds};
 use oxetcd_machine::MemberChange;
@@ -105,18 +107,6 @@ pub(crate) struct DatastoreLog {
 }
 
 impl Log for DatastoreLog {
-    fn has_quorum_rule(&self) -> bool {
-        false
-    }
-
-    fn admits_etcd(&self) -> bool {
-        false
-    }
-
-    fn has_own_disk(&self) -> bool {
-        false
-    }
-
     fn propose(&self, id: u64, data: Bytes, term: Option<u64>) -> Result<(), Stopped> {
         self.mailbox.send(Mail::Propose { id, entry: Entry::Data(data), term })
     }
@@ -129,12 +119,8 @@ impl Log for DatastoreLog {
         })
     }
 
-    fn read_barrier(&self, waiter: ReadWaiter) {
-        let _ = self.mailbox.send(Mail::Read(Read { waiter, needs_state: true }));
-    }
-
-    fn confirm_leader(&self, waiter: ReadWaiter) {
-        let _ = self.mailbox.send(Mail::Read(Read { waiter, needs_state: false }));
+    fn read(&self, read: Read) {
+        let _ = self.mailbox.send(Mail::Read(read));
     }
 
     fn transfer_leadership(&self, to: u64) {
@@ -151,11 +137,11 @@ impl Log for DatastoreLog {
         self.mailbox.len.load(Ordering::Relaxed)
     }
 
-    /// Does nothing: the log loop reads the applied index from its sink.
+    /// Does nothing: the log loop reads the applied index from the log client.
     fn applied(&self, _: u64) {}
 
     /// Does nothing: the engine trims the log after it has flushed.
-    fn checkpoint(&self, _: &dyn Sink, _: super::CheckpointTime) -> Result<(), FatalError> {
+    fn checkpoint(&self, _: &dyn Sink, _: u64, _: CheckpointTime) -> Result<(), FatalError> {
         Ok(())
     }
 
