@@ -130,7 +130,7 @@ mod lease {
 mod mvcc {
     use oxetcd_api::testing::check_steps;
     use oxetcd_mvcc::{
-        Budget, Compaction, Store, check,
+        Budget, Compaction, RangeReader, Store, Work, check,
         contract::{Subject, check_durable_engine_with, check_engine_with, check_subject_with},
         engine_suite, model_suite,
     };

@@ -158,7 +158,7 @@ impl RangeReader {
 
     /// Whether all records have been read.
     pub fn is_finished(&self) -> bool {
-        self.remaining_len == Some(0) || self.selection.more().is_some()
+        self.remaining_len.map_or(self.selection.more().is_some(), |len| len == 0)
     }
 
     /// The memory that a measured reader holds for unread records, in bytes: the records themselves, or their

@@ -439,7 +439,8 @@ impl Remainder {
     async fn spool(self: Box<Self>) -> Result<Box<Self>, Error> {
         let len = self.encoded_len();
         let spooled = self.in_background(move |remainder, pause| {
-            let Remainder { reads, part_bytes, source: Source::Store(_, segments), .. } = remainder else { return Ok(()) };
+            let Remainder { reads, part_bytes, source, .. } = remainder;
+            let Source::Store(_, segments) = source else { return Ok(()) };
             let dir = reads.spool_dir();
             let mut spool = match Spool::create(&dir, len, &reads.admission().spooled_bytes) {
                 Ok(spool) => spool,
@@ -453,7 +454,7 @@ impl Remainder {
                 spool.write(&part.map_err(|error| reads.read_failed(error))?).map_err(spool_failed)?;
             }
             CodePath::ResponseSpooled.taken();
-            remainder.source = Source::Spool(spool);
+            *source = Source::Spool(spool);
             Ok(())
         });
         Ok(spooled.await?.1)
