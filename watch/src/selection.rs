@@ -103,6 +103,11 @@ impl<'a> Selection<'a> {
         Selection { chunk, runs, by_filter: [const { None }; Filter::VARIANTS] }
     }
 
+    /// The number of its runs, which is what making it has cost.
+    pub(crate) fn runs(&self) -> usize {
+        self.runs.len()
+    }
+
     /// The events that `filter` lets through; `None` when there are none.
     pub(crate) fn get(&mut self, filter: Filter) -> Option<&EventSet> {
         let make = || EventSet::of_runs(self.chunk, self.runs.iter().cloned(), filter);

@@ -162,6 +162,7 @@ impl State {
             earlier_progress_replies: owner.progress.replies,
             status,
             progress_due: true,
+            unnamed_revision: (next <= revision).then_some(revision),
             needs_scan: false,
         });
         owner.watchers.insert(id, key);
@@ -240,6 +241,11 @@ impl State {
         let watcher = &mut self.watchers[key];
         watcher.needs_scan = false;
         watcher.status = Status::Synced(self.index.insert(&watcher.options.range, key));
+        // After a catch-up without events, a client that resumes after the last header would stay at its start
+        // revision, and lose its watch to the next compaction.
+        if watcher.unnamed_revision.take().is_some() {
+            watcher.notify(self.current);
+        }
         // While the watcher stays synced, it only advances to published revisions, so the bound holds.
         let stream = &mut self.streams[watcher.stream];
         stream.current_from = stream.current_from.max(watcher.earliest_progress());
@@ -412,11 +418,10 @@ impl State {
     /// last tick.
     pub(crate) fn tick(&mut self, stream: usize) {
         let State { streams, watchers, current, .. } = self;
-        for (id, key) in &streams[stream].watchers {
+        for key in streams[stream].watchers.values() {
             let watcher = &mut watchers[*key];
-            let is_due = watcher.options.progress && watcher.progress_due && watcher.is_current(*current);
-            if is_due && watcher.sink.try_send(WatchReply::new(*id, *current, ReplyBody::Progress)).is_ok() {
-                watcher.resume.advance_past(*current);
+            if watcher.progress_due {
+                watcher.notify(*current);
             }
             watcher.progress_due = true;
         }
@@ -424,6 +429,10 @@ impl State {
 }
 
 // Fan-out: from one transaction's events to the watchers that match.
+
+/// How many runs the ranges of one revision may have, beyond one each, before the remaining watchers are left to catch
+/// up. A transaction in shuffled order has a run for each range and event, and writes wait while they are sorted.
+const EXTRA_RUNS_MAX: usize = 1 << 17;
 
 impl State {
     /// Gives one transaction's events to the synced watchers that match.
@@ -453,8 +462,16 @@ impl State {
         }
         let chunk = Arc::new(Chunk::new(events, &self.budget));
         let mut lagging = Vec::new();
+        let mut extra_runs = 0;
         for group in groups {
+            if extra_runs > EXTRA_RUNS_MAX {
+                lagging.extend(
+                    self.index.members(group).iter().filter(|key| self.watchers[**key].next <= revision),
+                );
+                continue;
+            }
             let selection = Selection::new(&chunk, &order, self.index.range(group), 0);
+            extra_runs += selection.runs().saturating_sub(1);
             self.fan_out(group, selection, revision, &mut lagging);
         }
         for key in lagging {

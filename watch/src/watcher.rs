@@ -78,6 +78,8 @@ pub(crate) struct Watcher {
     pub(crate) status: Status,
     /// Whether nothing was sent since the last tick, so that the next tick sends a progress notification.
     pub(crate) progress_due: bool,
+    /// The store's revision at its creation, until a header has named that. The confirmation of a catch-up does not.
+    pub(crate) unnamed_revision: Option<i64>,
     /// The store's index could not serve its range, and is not asked again until the watcher has caught up.
     pub(crate) needs_scan: bool,
 }
@@ -105,7 +107,16 @@ impl Watcher {
         self.next = next;
         self.resume.advance_past(last_event);
         self.progress_due = false;
+        self.unnamed_revision.take_if(|revision| *revision < next);
         Ok(())
+    }
+
+    /// Sends a progress notification, if the watcher has asked for those, and is [current](Watcher::is_current).
+    pub(crate) fn notify(&mut self, current: i64) {
+        let reply = || WatchReply::new(self.id, current, ReplyBody::Progress);
+        if self.options.progress && self.is_current(current) && self.sink.try_send(reply()).is_ok() {
+            self.resume.advance_past(current);
+        }
     }
 
     /// Whether the watcher has seen everything up to `current`, and waits for no later revision than the next.

@@ -140,3 +140,26 @@ fn overlapping_ranges_share_a_large_revision() {
         assert!(received.eq(upper.iter().chain(&lower[number..]).map(String::as_bytes)));
     }
 }
+
+#[test]
+fn a_shuffled_revision_under_overlapping_ranges_is_mostly_left_to_the_catch_up() {
+    const KEYS: usize = 3001;
+    const WATCHERS: usize = 400;
+    let world = World::new();
+    let keys: Vec<String> = (0..KEYS).map(|number| key(number * 7 % KEYS)).collect();
+    let clients: Vec<Client> = (0..WATCHERS).map(|_| world.client()).collect();
+    for (number, client) in clients.iter().enumerate() {
+        client.watch((key(number).as_str(), "/k0"), 0);
+    }
+    let publishing = allocation_counter::measure(|| {
+        world.txn(&keys.iter().map(|key| Op::Put(key, "")).collect::<Vec<_>>());
+    });
+    // A run takes 16 bytes, and each watcher has one for nearly every key.
+    assert!(publishing.bytes_total < 16 * (KEYS * WATCHERS) as u64, "{publishing:?}");
+    world.settle();
+    for number in [0, WATCHERS - 1] {
+        let events = clients[number].read().into_iter().flat_map(|response| response.events);
+        let expected = keys.iter().filter(|other| **other >= key(number)).map(String::as_bytes);
+        assert!(events.map(|event| event.kv.unwrap().key).eq(expected));
+    }
+}

@@ -384,3 +384,19 @@ fn a_bulk_lookup_of_previous_values_serves_all_watchers_unless_it_fails() {
     }
     assert_eq!(asked, ["a", "c"]);
 }
+
+#[test]
+fn a_catch_up_without_events_ends_with_a_notification() {
+    let world = World::new();
+    let start = world.put("other", "");
+    world.put("busy", "");
+    let current = world.put("other", "");
+    for (key, progress_notify, expected) in [("quiet", true, 1), ("quiet", false, 0), ("busy", true, 1)] {
+        let client = world.client();
+        client.create(&WatchCreateRequest { progress_notify, ..request((key, ""), start) });
+        world.settle();
+        let revisions: Vec<_> =
+            client.read().iter().map(|response| response.header.unwrap().revision).collect();
+        assert_eq!(revisions, [start - 1, current][..1 + expected], "{key} {progress_notify}");
+    }
+}

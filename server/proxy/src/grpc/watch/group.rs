@@ -2,12 +2,12 @@
 
 use super::{
     NO_WATCH_ID,
-    backlog::{Backlog, Cursor},
+    backlog::{Backlog, Cursor, Held},
 };
 use crate::grpc::metrics::Metrics;
 use bytes::Bytes;
 use oxetcd_api::etcdserverpb::{WatchCreateRequest, WatchResponse};
-use oxetcd_client::{Namespace, Watch, WatchUpdate};
+use oxetcd_client::{Namespace, Watch};
 use parking_lot::Mutex;
 use std::{
     collections::HashMap,
@@ -27,8 +27,8 @@ pub(super) struct Key {
 /// All groups.
 pub(super) struct Groups {
     by_key: Mutex<HashMap<Key, Weak<Group>>>,
-    /// The size of all their backlogs.
-    backlog_bytes: Arc<AtomicUsize>,
+    /// The size of all updates that backlogs and watchers hold.
+    pub(super) held_bytes: Arc<AtomicUsize>,
     metrics: Arc<Metrics>,
 }
 
@@ -48,6 +48,8 @@ struct State {
     watchers: usize,
     /// The first revision whose events have not been broadcast yet.
     next: i64,
+    /// The last revision whose events were dropped on arrival, for lack of memory.
+    dropped: i64,
     /// The upstream watch has ended, so no watcher may join.
     ended: bool,
     /// The watchers that wait for the response to a progress request, by the address of their inbox.
@@ -58,7 +60,7 @@ struct State {
 #[derive(Default)]
 struct Inbox {
     /// The response, and the position in the backlog of the updates that follow it.
-    report: Mutex<Option<(u64, Arc<WatchUpdate>)>>,
+    report: Mutex<Option<(u64, Arc<Held>)>>,
     filled: Notify,
 }
 
@@ -86,7 +88,7 @@ pub(super) struct Subscription {
 
 impl Groups {
     pub(super) fn new(metrics: Arc<Metrics>) -> Self {
-        Groups { by_key: Mutex::default(), backlog_bytes: Arc::default(), metrics }
+        Groups { by_key: Mutex::default(), held_bytes: Arc::default(), metrics }
     }
 
     /// Joins the group of `key`, if there is one.
@@ -111,12 +113,12 @@ impl Groups {
             prev_kv: true,
             ..Default::default()
         });
-        let backlog = Backlog::new(self.backlog_bytes.clone());
         let group = Arc::new(Group {
             state: Mutex::new(State {
-                backlog,
+                backlog: Backlog::default(),
                 watchers: 0,
                 next: now + 1,
+                dropped: 0,
                 ended: false,
                 asking: HashMap::new(),
             }),
@@ -127,7 +129,7 @@ impl Groups {
         });
         // Joins before the broadcast task starts, because the watch may end at once.
         let subscription = group.join();
-        let task = tokio::spawn(relay(Arc::downgrade(&group), watch));
+        let task = tokio::spawn(relay(Arc::downgrade(&group), watch, self.held_bytes.clone()));
         *group.task.lock() = Some(task.abort_handle());
         by_key.insert(key, Arc::downgrade(&group));
         subscription.expect("a new group has not ended")
@@ -153,10 +155,10 @@ impl Group {
         })
     }
 
-    fn broadcast(&self, update: WatchUpdate) {
+    fn broadcast(&self, update: Arc<Held>) {
         let mut state = self.state.lock();
         if update.response.watch_id == NO_WATCH_ID && update.is_progress() {
-            let report = (state.backlog.end(), Arc::new(update));
+            let report = (state.backlog.end(), update);
             for inbox in std::mem::take(&mut state.asking).into_values() {
                 // An unread report stays, or a watcher that lags would never reach one.
                 inbox.report.lock().get_or_insert_with(|| report.clone());
@@ -164,11 +166,14 @@ impl Group {
             }
             return;
         }
-        state.next = state.next.max(last_revision(&update.response) + 1);
+        let last = last_revision(&update.response);
+        state.next = state.next.max(last + 1);
         state.ended |= update.error.is_some();
         let shared = state.watchers.saturating_sub(1) * update.response.events.len();
         self.metrics.events_coalescing.inc_by(shared as u64);
-        state.backlog.push(update);
+        if !state.backlog.push(update) {
+            state.dropped = last;
+        }
         drop(state);
         self.changed.notify_waiters();
     }
@@ -180,7 +185,7 @@ impl Subscription {
     }
 
     /// The next update; `None` if the watcher has fallen too far behind, or the upstream watch has ended.
-    pub(super) async fn next(&mut self) -> Option<Arc<WatchUpdate>> {
+    pub(super) async fn next(&mut self) -> Option<Arc<Held>> {
         loop {
             let changed = self.group.changed.notified();
             {
@@ -199,6 +204,11 @@ impl Subscription {
                 () = self.inbox.filled.notified() => {}
             }
         }
+    }
+
+    /// Whether the group has dropped events of revision `next` or later for lack of memory.
+    pub(super) fn has_dropped(&self, next: i64) -> bool {
+        self.group.state.lock().dropped >= next
     }
 
     /// Whether [`Subscription::next`] yields all events from revision `next` on. A lost cursor starts again
@@ -245,10 +255,10 @@ impl Drop for Group {
 }
 
 /// Broadcasts the updates of the upstream watch while the group exists.
-async fn relay(group: Weak<Group>, mut watch: Watch) {
+async fn relay(group: Weak<Group>, mut watch: Watch, held_bytes: Arc<AtomicUsize>) {
     while let Some(update) = watch.next().await {
         let Some(group) = group.upgrade() else { return };
-        group.broadcast(update);
+        group.broadcast(Held::new(update, &held_bytes));
     }
     // If the watch ended without an error, its watchers continue on dedicated watches.
     if let Some(group) = group.upgrade() {

@@ -2,6 +2,7 @@
 
 use super::{
     NO_WATCH_ID,
+    backlog::Held,
     group::{Groups, Key, Subscription, last_revision},
     progress::{Progress, Round},
     responses::Responses,
@@ -13,13 +14,13 @@ use oxetcd_api::{
     },
     mvccpb::event::EventType,
 };
-use oxetcd_client::{Code, Error, ErrorKind, Namespace, Watch, WatchUpdate, Watcher as UpstreamStream};
+use oxetcd_client::{Code, Error, ErrorKind, Namespace, Watch, Watcher as UpstreamStream};
 use prost::Message;
 use std::{
     sync::{Arc, OnceLock},
     time::Duration,
 };
-use tokio::sync::OwnedSemaphorePermit;
+use tokio::sync::{Mutex, MutexGuard, OwnedSemaphorePermit};
 use tonic::Status;
 
 /// How long a new watcher waits for a linearizable read. Without a quorum it then opens anyway, as it would
@@ -85,11 +86,13 @@ impl Drop for Sink {
 pub(super) struct DedicatedStream {
     keys: Namespace,
     stream: OnceLock<UpstreamStream>,
+    /// Held by the one watcher that is reading events again which were dropped for lack of memory.
+    turn: Mutex<()>,
 }
 
 impl DedicatedStream {
     pub(super) fn new(keys: &Namespace) -> Self {
-        DedicatedStream { keys: keys.clone(), stream: OnceLock::new() }
+        DedicatedStream { keys: keys.clone(), stream: OnceLock::new(), turn: Mutex::new(()) }
     }
 
     /// Requests progress on this stream, and for the upstream watches of some `groups` on the shared one.
@@ -204,34 +207,50 @@ impl Watcher {
 
     /// The next update from the group if that has all events that the watcher needs, or else from its
     /// dedicated watch.
-    async fn next_update(&self, source: &mut Source) -> Option<Arc<WatchUpdate>> {
+    async fn next_update(&self, source: &mut Source) -> Option<Arc<Held>> {
+        let mut turn = None;
         loop {
             if let Some(watch) = &mut source.dedicated {
                 if !source.subscription.covers(source.next) {
                     // Waits for room first: taking an update makes the upstream watch read another, of up to
                     // a megabyte.
                     self.sink.responses.has_room().await;
-                    let update = watch.next().await?;
+                    let update = Held::new(watch.next().await?, &self.groups.held_bytes);
                     let next = source.next.max(last_revision(&update.response) + 1);
-                    if !(update.is_progress() && source.subscription.covers(next)) {
-                        return Some(Arc::new(update));
+                    if turn.is_none() && next > source.next && update.is_excessive() {
+                        drop(update);
+                        turn = Some(self.reopen_in_turn(source).await);
+                        continue;
                     }
-                    // A notification that returns the watcher to its group is not sent: the group has its
-                    // own.
-                    source.next = next;
+                    return Some(update);
                 }
                 source.dedicated = None;
+                turn = None;
                 self.repeat_progress_request(source);
             }
             // Ignores a compaction that ends the group's watch but keeps the revisions that this watcher
             // needs.
-            let applies =
-                |update: &Arc<WatchUpdate>| !(1..=source.next).contains(&update.response.compact_revision);
+            let applies = |update: &Arc<Held>| !(1..=source.next).contains(&update.response.compact_revision);
             if let Some(update) = source.subscription.next().await.filter(applies) {
                 return Some(update);
             }
-            source.dedicated = Some(self.open_dedicated(source.next));
+            if source.subscription.has_dropped(source.next) {
+                turn = Some(self.reopen_in_turn(source).await);
+            } else {
+                source.dedicated = Some(self.open_dedicated(source.next));
+            }
         }
+    }
+
+    /// Opens a dedicated watch for events that were dropped for lack of memory. A client's watchers do that one at a
+    /// time, and only when the client has room, or they would all hold their copies again. The caller keeps the turn
+    /// until the first update, which comes at once because there are events.
+    async fn reopen_in_turn(&self, source: &mut Source) -> MutexGuard<'_, ()> {
+        source.dedicated = None;
+        let turn = self.dedicated.turn.lock().await;
+        self.sink.responses.has_room().await;
+        source.dedicated = Some(self.open_dedicated(source.next));
+        turn
     }
 
     /// Sends a pending progress request upstream again, because the client may have made it before the
@@ -268,7 +287,7 @@ impl Watcher {
     }
 
     /// Sends what an update holds from revision `next` on, and advances that. `false` if the watch has ended.
-    async fn relay(&self, update: Arc<WatchUpdate>, next: &mut i64) -> bool {
+    async fn relay(&self, update: Arc<Held>, next: &mut i64) -> bool {
         if let Some(error) = &update.error {
             Box::pin(self.end(update.response.clone(), error)).await;
             return false;
