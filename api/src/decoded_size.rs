@@ -20,8 +20,13 @@ pub struct TooManyElements;
 /// The memory of the comparisons and operations of an encoded transaction, nested ones included, in bytes.
 ///
 /// # Errors
-/// When there are too many of them for a server that receives messages of up to `max_message_bytes`.
-pub fn of_txn(message: &[u8], max_message_bytes: usize) -> Result<usize, TooManyElements> {
+/// When there are too many of them for a server that receives messages of up to `max_message_bytes`, or one list
+/// is longer than `max_txn_ops`.
+pub fn of_txn(
+    message: &[u8],
+    max_message_bytes: usize,
+    max_txn_ops: usize,
+) -> Result<usize, TooManyElements> {
     if message.len() < MEASURED_BYTES {
         return Ok(0);
     }
@@ -29,14 +34,21 @@ pub fn of_txn(message: &[u8], max_message_bytes: usize) -> Result<usize, TooMany
     let mut unread = Vec::new();
     let mut next = Some(message);
     while let Some(txn) = next {
+        // By field number: the comparisons, and the operations of each branch.
+        let mut lengths = [0; 4];
         for (tag, element) in fields(txn) {
+            if let Some(length) = lengths.get_mut(tag as usize) {
+                *length += 1;
+            }
             let is_operation = matches!(tag, 2 | 3);
             let nested = fields(element).take_while(|_| is_operation).filter(|(tag, _)| *tag == NESTED_TXN);
             let before = unread.len();
             unread.extend(nested.map(|(_, txn)| txn));
             // The lists of a nested transaction have spare capacity.
             elements += 1 + 3 * (unread.len() - before);
-            if elements > max_message_bytes / BYTES_PER_ELEMENT {
+            if elements > max_message_bytes / BYTES_PER_ELEMENT
+                || lengths.iter().any(|length| *length > max_txn_ops)
+            {
                 return Err(TooManyElements);
             }
         }
@@ -46,10 +58,15 @@ pub fn of_txn(message: &[u8], max_message_bytes: usize) -> Result<usize, TooMany
     Ok(2 * elements * size_of::<RequestOp>())
 }
 
-/// Whether a request of any kind may be decoded only to describe it in a log. It may have been refused for its
-/// many elements. The default limit of a message stands in for the configured one.
-pub fn is_describable(message: &[u8]) -> bool {
-    of_txn(message, 2 << 20).is_ok()
+/// Whether a request of the gRPC `method` may be decoded only to describe it in a log. It may have been refused for
+/// its many elements, and its description would then be many times its size.
+pub fn is_describable(method: &str, message: &[u8]) -> bool {
+    const LIMIT_BYTES: usize = 4096 * BYTES_PER_ELEMENT;
+    match method.rsplit('/').next() {
+        Some("Txn") => of_txn(message, LIMIT_BYTES, usize::MAX).is_ok(),
+        Some("MemberAdd" | "MemberUpdate") => check(message, LIMIT_BYTES).is_ok(),
+        _ => true,
+    }
 }
 
 /// Checks a request whose lists are not nested, such as the URLs of a member.

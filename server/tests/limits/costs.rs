@@ -2,7 +2,7 @@
 
 use crate::api::proxies::proxy;
 use crate::support::{Server, http};
-use etcd_client::{Client, ConnectOptions, WatchStream};
+use etcd_client::{Client, ConnectOptions, DeleteOptions, WatchOptions, WatchStream};
 use futures::future::try_join_all;
 use oxetcd_api::etcdserverpb::{RangeRequest, RequestOp, TxnRequest};
 use oxetcd_grpc::etcdserverpb::kv_client::KvClient;
@@ -118,9 +118,59 @@ async fn a_transaction_with_too_many_operations_is_refused_in_little_memory() ->
     }
     let json = format!(r#"{{"success":[{}{{}}]}}"#, r#"{"requestRange":{"key":"YQ=="}},"#.repeat(100_000));
     assert!(http(server.endpoint(), "POST", "/v3/kv/txn", &json).body.contains("too many operations"));
+    // A request that only looks like such a transaction keeps its key in the audit log.
+    let refused = RangeRequest {
+        range_end: [0x12, 0].repeat(200_000).into(),
+        revision: 9,
+        ..RangeRequest::key("named")
+    };
+    KvClient::connect(server.url()).await?.range(refused).await.unwrap_err();
+    let logged = |text| std::fs::read_to_string(dir.path().join("audit")).is_ok_and(|log| log.contains(text));
+    server
+        .process()
+        .wait_until(|| (logged(r#""key":"named""#) && logged(r#""too_large":true"#)).then_some(()))?;
     for (pid, before_kib) in pids.into_iter().zip(before) {
         let grown_mib = (usage::peak_resident_kib(pid)? - before_kib) >> 10;
         assert!(grown_mib < 80, "{grown_mib} MiB");
     }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier"]
+async fn overlapping_watchers_at_the_proxy_stay_within_its_memory() -> Outcome {
+    const WATCHERS: usize = 180;
+    const KEYS: usize = 20;
+    let dir = tempfile::tempdir()?;
+    let server = Server::start(dir.path(), &["--unsafe-no-fsync"]);
+    let proxy = proxy(&server, &[]);
+    let mut direct = Client::connect([server.url()], None).await?;
+    for number in 0..KEYS {
+        direct.put(format!("k/{number}"), vec![b'v'; 100_000], None).await?;
+    }
+    let options = WatchOptions::new().with_range("l").with_prev_key();
+    let mut stalled = proxy.client().await?.watch("a0", Some(options.clone())).await?;
+    for number in 1..WATCHERS {
+        stalled.watch(format!("a{number}"), Some(options.clone())).await?;
+    }
+    for _ in 0..WATCHERS {
+        assert!(stalled.message().await?.ok_or("a confirmation")?.created());
+    }
+    let mut other = watch(proxy.client().await?, "z".into()).await?;
+    let before_kib = usage::peak_resident_kib(proxy.process.pid())?;
+    let deleted = direct.delete("k/", Some(DeleteOptions::new().with_prefix())).await?;
+    let revision = deleted.header().ok_or("a header")?.revision();
+    // The member sends this event after most of the copies, over the same stream.
+    direct.put("z", "", None).await?;
+    assert_eq!(other.message().await?.ok_or("an event")?.events().len(), 1);
+    let mut served = std::collections::BTreeSet::new();
+    while served.len() < WATCHERS {
+        let response = stalled.message().await?.ok_or("events")?;
+        assert_eq!(response.header().map(|header| header.revision()), Some(revision));
+        assert_eq!(response.events().len(), KEYS);
+        assert!(served.insert(response.watch_id()));
+    }
+    let grown_mib = (usage::peak_resident_kib(proxy.process.pid())? - before_kib) >> 10;
+    assert!(grown_mib < 240, "{grown_mib} MiB");
     Ok(())
 }

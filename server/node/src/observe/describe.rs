@@ -50,7 +50,7 @@ pub fn request(path: &str, message: Bytes) -> String {
         Some("Range") => line.decoded(message, Line::range),
         Some("Put") => line.decoded(message, Line::put),
         Some("DeleteRange") => line.decoded(message, Line::delete),
-        Some("Txn") if oxetcd_api::internal::decoded_size::is_describable(&message) => {
+        Some("Txn") if oxetcd_api::internal::decoded_size::is_describable("Txn", &message) => {
             line.decoded(message, Line::txn)
         }
         _ => {}

@@ -202,7 +202,7 @@ impl Routes {
         let (head, body) = request.into_parts();
         let message = unary::unframe(read(body, self.limit_bytes).await?)?;
         let decoded_bytes = match head.uri.path() {
-            kv::TXN => decoded_size::of_txn(&message, self.limit_bytes)
+            kv::TXN => decoded_size::of_txn(&message, self.limit_bytes, usize::MAX)
                 .map_err(|_| Status::invalid_argument("etcdserver: too many operations in txn request"))?,
             _ => 0,
         };

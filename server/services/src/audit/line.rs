@@ -42,8 +42,10 @@ impl Lines {
             name(lines, "certificate", certificate.as_bytes());
         }
         name(lines, "method", record.path.trim_start_matches('/').as_bytes());
-        if record.code == Code::Ok || decoded_size::is_describable(request) {
+        if record.code == Code::Ok || decoded_size::is_describable(&record.path, request) {
             details::push(lines, &record.path, request);
+        } else {
+            lines.extend_from_slice(b",\"too_large\":true");
         }
         if let Some(lease) = record.user.as_ref().and_then(|seen| seen.granted_lease().get()) {
             id(lines, "granted_lease", lease.cast_unsigned());

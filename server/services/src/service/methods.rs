@@ -223,7 +223,8 @@ async fn delete_range(call: Received<'_>, memory: &mut CallMemory) -> Result<Enc
 
 async fn txn(call: Received<'_>, memory: &mut CallMemory) -> Result<Encoded, Status> {
     let keys = call.node.keys();
-    let decoded_bytes = decoded_size::of_txn(call.message, call.node.limits().max_message_bytes());
+    let limits = call.node.limits();
+    let decoded_bytes = decoded_size::of_txn(call.message, limits.max_message_bytes(), limits.max_txn_ops);
     memory.expect(decoded_bytes.map_err(too_many)?).await?;
     let request = call.decode()?;
     let run = |request| async move { sendable(keys.txn_encoded(call.context, request).await) };
