@@ -19,13 +19,15 @@ pub enum StartError {
     #[error("no endpoints found")]
     NoEndpoints,
     /// An endpoint lacks a host or a valid port.
-    #[error("error parsing endpoint {endpoint:?}")]
+    #[error("error parsing endpoint {endpoint:?}; write HOST:PORT or a URL")]
     InvalidEndpoint {
         /// The endpoint as given.
         endpoint: String,
     },
     /// The listen address does not resolve.
-    #[error("failed to resolve listen host: {address}: {source}")]
+    #[error(
+        "failed to resolve listen host: {address}: {source}; write HOST:PORT, with a host of this machine"
+    )]
     UnresolvedListenAddress {
         /// `host:port`.
         address: String,

@@ -234,7 +234,7 @@ fn sorting(matches: &Matches) -> Result<(SortOrder, SortTarget), Failure> {
         "" => SortOrder::None,
         "ASCEND" => SortOrder::Ascend,
         "DESCEND" => SortOrder::Descend,
-        _ => return Err(wrong("order", &given)),
+        _ => return Err(wrong("order", &given).with_hint("the orders are ASCEND and DESCEND")),
     };
     let given = matches.text(&SORT_BY);
     let target = match given.to_uppercase().as_str() {
@@ -243,7 +243,11 @@ fn sorting(matches: &Matches) -> Result<(SortOrder, SortTarget), Failure> {
         "MODIFY" => SortTarget::Mod,
         "VALUE" => SortTarget::Value,
         "VERSION" => SortTarget::Version,
-        _ => return Err(wrong("target", &given)),
+        _ => {
+            return Err(
+                wrong("target", &given).with_hint("the targets are KEY, VALUE, VERSION, CREATE and MODIFY")
+            );
+        }
     };
     // Keys are in ascending order anyway; an explicit sort would make the server read the whole range first.
     let natural = target == SortTarget::Key && order == SortOrder::Ascend;

@@ -177,7 +177,8 @@ fn is_serializable(consistency: &str) -> Result<bool, Failure> {
         "l" => Ok(false),
         other => {
             let other = crate::go::quote::quote(other);
-            Err(Failure::new(exit::BAD_FEATURE, format!("unknown consistency flag {other}")))
+            Err(Failure::new(exit::BAD_FEATURE, format!("unknown consistency flag {other}"))
+                .with_hint("write l for linearizable, or s for serializable"))
         }
     }
 }

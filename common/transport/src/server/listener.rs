@@ -217,7 +217,7 @@ pub enum BindError {
         port: String,
     },
     /// The host did not resolve, or the TCP socket could not be bound.
-    #[error("listen tcp {address}: bind: {}", error_text(source))]
+    #[error("listen tcp {address}: bind: {}{}", error_text(source), if address.contains(':') { "" } else { "; write HOST:PORT" })]
     Tcp {
         /// `host:port`.
         address: String,

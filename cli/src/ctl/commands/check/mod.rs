@@ -60,7 +60,10 @@ impl Load {
             "m" | "medium" => Load::Medium,
             "l" | "large" => Load::Large,
             "xl" | "xLarge" => Load::ExtraLarge,
-            other => return Err(Failure::new(exit::BAD_FEATURE, format!("unknown load option {other}"))),
+            other => {
+                return Err(Failure::new(exit::BAD_FEATURE, format!("unknown load option {other}"))
+                    .with_hint("the loads are s, m, l and xl"));
+            }
         })
     }
 
