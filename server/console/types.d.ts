@@ -13,6 +13,8 @@ type View = (params: URLSearchParams, signal: AbortSignal, onAddress: (follow: F
 /** The page of keys, as the open key or folder sees it. */
 type Page = {
   revision: number;
+  /** The open tab of the folder. */
+  tab: string;
   list(): void;
   changed(key?: Bytes): void;
   changedFolder(prefix: Bytes, report: string, done?: boolean): void;
@@ -23,8 +25,15 @@ type Incoming = { key: Bytes; value: Bytes; lease: string; ttl?: number; source?
 
 /** A row of the tree: a folder if it has `list`. */
 type Item = { key: Bytes; label: string; count?: number; v2?: boolean; list?: Lister };
-/** Loads one page of rows. `next` loads the one after it. */
-type Lister = () => Promise<{ items: Item[]; next?: Lister; heading?: string; note?: string }>;
+/** Loads one page of rows. `next` loads the one after it, and `later` finds the row of a key beyond this page. */
+type Lister = () => Promise<{
+  items: Item[];
+  next?: Lister;
+  later?: (key: Bytes) => Promise<Item | undefined>;
+  heading?: string;
+  note?: string;
+  whenEmpty?: string;
+}>;
 
 /** The gateway's JSON: 64-bit numbers are strings, bytes are base64, zero values are absent. */
 declare namespace Wire {
@@ -55,6 +64,7 @@ declare namespace Wire {
     dbSizeQuota?: string;
     errors?: string[];
   };
+  type Timeline = { at?: { revision: number | null }; times_ms: (number | null)[] };
   type Decoded = { yaml?: string; redactedYaml?: string; note?: string };
   type V2Node = {
     key: string;
@@ -79,7 +89,7 @@ declare namespace Wire {
     "maintenance/status": Status;
     "maintenance/alarm": { alarms?: Alarm[] };
     "auth/authenticate": { token: string };
-    "auth/status": { enabled?: boolean };
+    "auth/status": { enabled?: boolean; authRevision?: string };
     "auth/user/list": { users?: string[] };
     "auth/user/get": { roles?: string[] };
     "auth/role/list": { roles?: string[] };
@@ -96,6 +106,7 @@ declare namespace Wire {
       compact_revision?: string;
       events?: { type?: string; kv: KeyValue }[];
     };
+    "lease/keepalive": Lease;
     "maintenance/snapshot": { blob?: string; remaining_bytes?: string };
   };
 }

@@ -104,7 +104,8 @@ impl Apis {
             if path == Decode::PATH {
                 return self.decode.answer(request).await.into_response();
             }
-            if let Some(file) = oxetcd_console::respond(request.method(), browser::console_path(&request)) {
+            let page = browser::console_path(&request);
+            if let Some(file) = oxetcd_console::respond(request.method(), page, request.uri().query()) {
                 return file.map(|text| Body::new(http_body_util::Full::<Bytes>::from(text)));
             }
         }

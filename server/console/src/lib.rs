@@ -1,12 +1,12 @@
 //! The browser console of oxetcd: the files of `web/`, and the headers they are served with.
 //!
-//! The page uses only the public routes (`/v3`, `/v2/keys`, `/metrics`, `/debug/vars`) and the decoder at
-//! `/console/decode`, so it has no privileges of its own, and this crate does not depend on the server.
+//! The page uses only the public routes (`/v3`, `/v2`, `/timeline`, `/metrics`, `/debug/vars`) and the decoder
+//! at `/console/decode`, so it has no privileges of its own, and this crate does not depend on the server.
 //!
 //! ```
-//! let page = oxetcd_console::respond(&http::Method::GET, "/console/").expect("a path of the console");
+//! let page = oxetcd_console::respond(&http::Method::GET, "/console/", None).expect("a path of the console");
 //! assert_eq!(page.headers()["content-type"], "text/html; charset=utf-8");
-//! assert!(oxetcd_console::respond(&http::Method::GET, "/health").is_none());
+//! assert!(oxetcd_console::respond(&http::Method::GET, "/health", None).is_none());
 //! ```
 
 mod files;
@@ -30,13 +30,14 @@ const HEADERS: [(&str, &str); 6] = [
 
 const TEXT: &str = "text/plain; charset=utf-8";
 
-/// The response to a request for `path`, or `None` if the path is not below `/console`.
-pub fn respond(method: &Method, path: &str) -> Option<Response<&'static str>> {
+/// The response to a request for `path` and `query`, or `None` if the path is not below `/console`.
+pub fn respond(method: &Method, path: &str, query: Option<&str>) -> Option<Response<&'static str>> {
     let name = match path.strip_prefix("/console")? {
         "" => {
             let mut moved = response(StatusCode::TEMPORARY_REDIRECT, TEXT, "");
-            // Relative, because a reverse proxy may add a prefix.
-            moved.headers_mut().insert(header::LOCATION, HeaderValue::from_static("console/"));
+            // Relative, because a reverse proxy may add a prefix. The query may ask for read-only mode.
+            let target = query.map_or("console/".to_owned(), |query| format!("console/?{query}"));
+            moved.headers_mut().insert(header::LOCATION, HeaderValue::try_from(target).ok()?);
             return Some(moved);
         }
         "/" => "index.html",

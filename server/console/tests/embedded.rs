@@ -11,7 +11,7 @@ fn served_files(folder: &Path, route: &str) -> usize {
         if entry.path().is_dir() {
             total += served_files(&entry.path(), &route);
         } else {
-            let body = oxetcd_console::respond(&Method::GET, &route).unwrap().into_body();
+            let body = oxetcd_console::respond(&Method::GET, &route, None).unwrap().into_body();
             assert!(body == fs::read_to_string(entry.path()).unwrap(), "src/files.rs lacks {route}");
             total += 1;
         }

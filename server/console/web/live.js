@@ -1,71 +1,98 @@
-// Changes as they happen. A pause closes the watch; resuming continues at the next revision.
-import { readableSpans } from "./etcd/rights.js";
+// Changes as they happen. A pause only holds back the rows, and the feed of the last prefix outlives a visit.
+import { session } from "./etcd/gateway.js";
+import { FORBIDDEN_PREFIX, readableSpans } from "./etcd/rights.js";
+import { timesOf } from "./etcd/timeline.js";
 import { repeat } from "./etcd/timing.js";
 import { Watch } from "./etcd/watch.js";
 import { isKubernetes, summary } from "./keys/kubernetes.js";
 import { valueView } from "./keys/value.js";
 import { unescaped } from "./text/bytes.js";
-import { number } from "./text/units.js";
+import { localTime, number } from "./text/units.js";
 import { searchForm } from "./ui/dialog.js";
 import { badge, button, code, details, div, fill, h, keyLink, note, problem } from "./ui/dom.js";
 
 const KEPT_ROWS = 200;
 const REDRAW_MS = 250;
+const GAPS = {
+  compacted: "Changes may be missing: the history was compacted while this page was not watching.",
+  replaced: "Changes may be missing: the cluster went back to an earlier revision, as after a restore.",
+};
 
 /** @type {View} */
 export function liveView(params, signal) {
   const prefix = params.get("prefix") ?? "";
   const form = searchForm("live", "Prefix", "Filter", "Only keys that start with…", prefix);
   const spans = readableSpans(unescaped(prefix));
-  const body = spans.length > 0 ? feed(spans, signal) : problem("You may not read any key with this prefix.");
-  return div("page stack", form, body);
+  if (spans.length === 0) return div("page stack", form, problem(FORBIDDEN_PREFIX));
+  const kept = session.kept.get("live");
+  const feed = kept instanceof Feed && kept.id === JSON.stringify(spans) ? kept : new Feed(spans);
+  session.kept.set("live", feed);
+  return div("page stack", form, feed.run(signal));
 }
 
-/** @param {Span[]} spans @param {AbortSignal} signal */
-function feed(spans, signal) {
-  const [rows, state, gap, counter] = [div("card feed"), div(""), div(""), note()];
-  /** @type {Change[]} */
-  let waiting = [];
-  let total = 0;
-  const watch = new Watch(spans, 0, {
-    changes(changes) {
-      total += changes.length;
-      waiting = waiting.concat(changes).slice(-KEPT_ROWS);
-    },
-    state: (text) => fill(state, badge(text, text === "Watching" ? "good" : "bad")),
-    gap: () =>
-      fill(
-        gap,
-        problem("Changes may be missing: the history was compacted while this page was not watching."),
-      ),
-  });
-  const draw = () => {
-    if (waiting.length === 0) return;
-    const time = new Date().toTimeString().slice(0, 8);
-    rows.prepend(
-      ...waiting
-        .splice(0)
-        .reverse()
-        .map((change) => rowOf(change, time)),
-    );
+class Feed {
+  rows = div("card feed");
+  state = div("");
+  gap = div("");
+  counter = note();
+  toggle = button("Pause", () => this.pause(!this.paused));
+  /** Changes that are not drawn yet. Those that were replayed lack the time of arrival. @type {(Change & {time?: number})[]} */
+  waiting = [];
+  total = 0;
+  paused = false;
+  connection = "";
+
+  /** @param {Span[]} spans */
+  constructor(spans) {
+    this.id = JSON.stringify(spans);
+    this.watch = new Watch(spans, 0, {
+      changes: (changes, replayed) => {
+        const timed = changes
+          .slice(-KEPT_ROWS)
+          .map((change) => ({ ...change, time: change.modified > replayed ? Date.now() : undefined }));
+        this.total += changes.length;
+        this.waiting = this.waiting.concat(timed).slice(-KEPT_ROWS);
+      },
+      state: (text) => this.showState(text),
+      gap: (_, cause) => fill(this.gap, problem(GAPS[cause])),
+    });
+  }
+
+  /** Continues after the last change that it has received. @param {AbortSignal} signal */
+  run(signal) {
+    this.showState("");
+    this.watch.run(signal);
+    repeat(() => this.draw(), REDRAW_MS, signal);
+    const title = div("row", h("h2", {}, "Changes"), this.state, this.counter);
+    return [div("row heading", title, this.toggle), this.gap, this.rows];
+  }
+
+  /** @param {boolean} paused */
+  pause(paused) {
+    this.paused = paused;
+    this.toggle.textContent = paused ? "Resume" : "Pause";
+    this.showState(this.connection);
+  }
+
+  /** @param {string} connection */
+  showState(connection) {
+    this.connection = connection;
+    const watching = connection && badge(connection, connection === "Watching" ? "good" : "bad");
+    fill(this.state, this.paused ? badge("Paused", "warn") : watching);
+  }
+
+  async draw() {
+    if (this.paused || this.waiting.length === 0) return;
+    const { rows, total } = this;
+    const changes = this.waiting.splice(0).reverse();
+    const times = await timesOf(changes.filter(({ time }) => !time).map(({ modified }) => modified));
+    rows.prepend(...changes.map((change) => rowOf(change, change.time ?? times.get(change.modified))));
     while (rows.childElementCount > KEPT_ROWS) rows.lastChild?.remove();
-    fill(counter, `${number(total)} received`, total > KEPT_ROWS && `, the last ${KEPT_ROWS} shown`);
-  };
-  let running = new AbortController();
-  const start = () => watch.run(AbortSignal.any([signal, (running = new AbortController()).signal]));
-  const toggle = button("Pause", () => {
-    const resume = running.signal.aborted;
-    toggle.textContent = resume ? "Pause" : "Resume";
-    if (resume) return start();
-    running.abort();
-    fill(state, badge("Paused", "warn"));
-  });
-  start();
-  repeat(draw, REDRAW_MS, signal);
-  return [div("row heading", div("row", h("h2", {}, "Changes"), state, counter), toggle), gap, rows];
+    fill(this.counter, `${number(total)} received`, total > KEPT_ROWS && `, the last ${KEPT_ROWS} shown`);
+  }
 }
 
-/** @param {Change} change @param {string} time When it was received. */
+/** @param {Change} change @param {number} [time] */
 function rowOf({ key, value, version, modified, deleted }, time) {
   const kind = deleted
     ? badge("deleted", "bad")
@@ -75,7 +102,7 @@ function rowOf({ key, value, version, modified, deleted }, time) {
   const text = code(summary(value));
   return div(
     "",
-    note(time),
+    h("time", { class: "note", title: localTime(time) }, localTime(time).slice(-8)),
     note(`rev ${number(modified)}`),
     kind,
     keyLink(key, deleted ? modified - 1 : 0),

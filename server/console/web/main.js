@@ -1,14 +1,17 @@
 // The frame of every page: navigation, the state of the connection, and global shortcuts.
 import { logIn } from "./access/login.js";
+import { followAccess, keepToken, modeQuery, rememberMode } from "./access/session.js";
 import { scrape } from "./cluster/metrics.js";
-import { unreachablePeers } from "./cluster/peers.js";
-import { Refusal, call, requireLogin, session } from "./etcd/gateway.js";
+import { listMembers, otherConsoles, unreachablePeers } from "./cluster/peers.js";
+import { Refusal, call, isAnotherUser, requireLogin, session } from "./etcd/gateway.js";
 import { reads } from "./etcd/kv.js";
 import { loadRights } from "./etcd/rights.js";
 import { alarmOf, explainAlarm } from "./etcd/sentences.js";
 import { pause, repeat } from "./etcd/timing.js";
 import { keysView } from "./keys/view.js";
+import { visibleName } from "./text/bytes.js";
 import { isNearlyFull, number } from "./text/units.js";
+import { dismiss } from "./ui/dialog.js";
 import { badge, button, fill, h, messageOf, problem } from "./ui/dom.js";
 
 const STATUS_EVERY_MS = 2000;
@@ -37,6 +40,7 @@ let visit = new AbortController();
 let follower;
 /** The names of the members that this one cannot reach. @type {string[]} */
 let unreachable = [];
+let memberId = "";
 
 function address() {
   const [hash, query] = location.hash.split(/\?(.*)/);
@@ -46,9 +50,10 @@ function address() {
 
 function toggleReadOnly() {
   session.readOnly = !session.readOnly;
-  const url = Object.assign(new URL(document.URL), { search: session.readOnly ? "readonly" : "" });
-  history.replaceState(null, "", url);
+  rememberMode();
   route();
+  // The banners' links to other members carry the mode.
+  checkMember();
 }
 
 function showAccount() {
@@ -57,8 +62,11 @@ function showAccount() {
     account,
     readOnly && badge("Read-only", "warn"),
     button(readOnly ? "Allow changes" : "Switch to read-only", toggleReadOnly),
-    user && h("b", {}, user),
-    user && (token ? button("Log out", () => location.reload()) : button("Log in", logInAsAnother)),
+    user && h("b", {}, visibleName(user)),
+    user &&
+      (token
+        ? button("Log out", () => location.reload())
+        : !reads.learner && button("Log in", logInAsAnother)),
   );
 }
 
@@ -82,20 +90,46 @@ async function route() {
         view(address().params, signal, (follow) => (follower = { at, follow })),
       );
   } catch (error) {
-    // Browsers remember a failed import until the page is reloaded.
+    // Browsers remember a failed import, which is a `TypeError`, until the page is reloaded.
     if (!signal.aborted)
-      fill(
-        main,
-        problem(error, () => location.reload()),
-      );
+      fill(main, problem(error, error instanceof TypeError ? () => location.reload() : route));
   }
 }
 
-/** @param {string} label @param {string} warning @param {string[]} faults The cluster's problems, each in a few words. */
-function showState(label, warning, faults = []) {
+/** Loads the code of all pages, which could not be loaded during an outage. A failure shows when its page is opened. */
+const preload = () => Promise.allSettled([...PAGES.map(({ load }) => load()), import("./folders/view.js")]);
+
+/** Loads again whatever has failed during an outage. */
+function recover() {
+  session.interrupted = false;
+  for (const retry of main.querySelectorAll(".retry")) if (retry instanceof HTMLElement) retry.click();
+}
+
+/** Drops everything that the previous user has seen or begun. @param {string} before That user. */
+function changeUser(before) {
+  if (isAnotherUser(before)) {
+    dismiss("dialog:not(.login)");
+    document.querySelector(".toast")?.remove();
+    session.kept.clear();
+  }
+  route();
+}
+
+/** Replaces a banner's content only if it differs, so that its links stay clickable. @param {HTMLElement} element @param {Child[]} content */
+function update(element, ...content) {
+  const fresh = h("div", {}, content);
+  if (!fresh.isEqualNode(h("div", {}, [...element.cloneNode(true).childNodes])))
+    fill(element, [...fresh.childNodes]);
+}
+
+/**
+ * @param {string} label @param {string} warning @param {string[]} faults The cluster's problems, each in a few words.
+ * @param {Child} [links]
+ */
+function showState(label, warning, faults = [], links) {
   state.textContent = [label, ...faults].join(" · ");
   state.classList.toggle("bad", warning !== "" || faults.length > 0);
-  if (banner.textContent !== warning) banner.textContent = warning;
+  update(banner, warning, links);
   banner.classList.remove("critical");
 }
 
@@ -111,15 +145,14 @@ function describeStaleness(hasLeader) {
 function showStaleness(hasLeader) {
   const text = describeStaleness(hasLeader);
   staleBanner.classList.toggle("critical", !hasLeader);
-  if ((staleBanner.firstChild?.textContent ?? "") !== text)
-    fill(staleBanner, text, text && !reads.local && button("Read again", route));
+  update(staleBanner, text, text && (reads.local ? otherConsoles(memberId) : button("Read again", route)));
 }
 
 /** @param {string[]} errors Of the member's status. */
 async function describeAlarms(errors) {
   if (errors.length === 0) return [];
   // Without the list, the sentences show ids instead of names.
-  const { members } = await call("cluster/member/list").catch(() => ({ members: [] }));
+  const members = await listMembers().catch(() => []);
   return errors.map((error) => explainAlarm(error, members));
 }
 
@@ -131,7 +164,15 @@ async function checkMember() {
   try {
     const status = await call("maintenance/status");
     const { header, leader, isLearner = false, errors = [] } = status;
-    reads.local = !leader || isLearner;
+    memberId = header.member_id;
+    // A read that has found no quorum sets `local` too.
+    session.interrupted ||= reads.local;
+    Object.assign(reads, {
+      local: !leader || isLearner,
+      learner: isLearner,
+      revision: Number(header.revision),
+    });
+    if (session.interrupted && !reads.local) recover();
     const alarms = await describeAlarms(errors.filter((error) => !error.includes("no leader")));
     const faults = leader ? [] : ["no leader"];
     if (unreachable.length > 0) faults.push(`${unreachable.join(", ")} unreachable`);
@@ -143,7 +184,12 @@ async function checkMember() {
     showStaleness(Boolean(leader));
   } catch (error) {
     const label = error instanceof Refusal && error.definite ? "Refused" : "Offline";
-    showState(label, `${messageOf(error)} What you see may be out of date. Retrying…`);
+    showState(
+      label,
+      `${messageOf(error)} What you see may be out of date. Retrying…`,
+      [],
+      otherConsoles(memberId),
+    );
     // Whether the member has a quorum is no longer known.
     fill(staleBanner);
   } finally {
@@ -161,6 +207,7 @@ async function checkPeers() {
     const metrics = await scrape();
     showRelease(metrics.release);
     unreachable = await unreachablePeers(metrics.peers);
+    if (await followAccess(metrics.authRevision)) route();
   } catch {
     // A member that does not answer is reported by `checkMember`.
     unreachable = [];
@@ -173,34 +220,55 @@ async function checkWhileLoggedOut() {
   const metrics = await scrape().catch(() => undefined);
   if (!metrics || !session.pending) return;
   showRelease(metrics.release);
+  if (metrics.isLearner)
+    return showState(
+      "Logged out",
+      "This member is a learner, so you cannot log in. Open the console of a voting member.",
+    );
   const warning = "No quorum: this member has no leader, so you cannot log in. Run etcdctl doctor.";
   showState("Logged out", metrics.hasLeader ? "" : warning, metrics.hasLeader ? [] : ["no leader"]);
   banner.classList.toggle("critical", !metrics.hasLeader);
+  reads.local = !metrics.hasLeader;
+  // A failure is tried again at the next check.
+  await followAccess(metrics.authRevision).catch(() => {});
 }
 
-session.changed = route;
+session.changed = changeUser;
 session.logIn = async (reason) => {
-  const before = session.user;
+  // Nobody can log in at a learner. The refused requests are repeated until that changes.
+  if (!reason && (await scrape().catch(() => undefined))?.isLearner) return pause(PEERS_EVERY_MS);
   await logIn(reason);
-  if (session.user !== before) route();
-  else showAccount();
+  showAccount();
 };
-addEventListener("hashchange", () => {
+function followAddress() {
   const { at, params } = address();
   if (follower?.at === at) follower.follow(params);
   else route();
+}
+
+addEventListener("hashchange", followAddress);
+addEventListener("popstate", () => {
+  if (location.search === modeQuery()) return;
+  // This entry is from before the mode was switched. Browsers need not report its hash as changed.
+  rememberMode();
+  followAddress();
 });
 addEventListener("keydown", (event) => {
   if (event.key !== "/" || document.activeElement?.closest("input, textarea, select, dialog")) return;
   event.preventDefault();
-  main.querySelector("input")?.focus();
+  const search = main.querySelector("input");
+  // In a narrow window, the open key covers the search.
+  if (!search?.checkVisibility()) main.querySelector("button.back")?.dispatchEvent(new Event("click"));
+  search?.focus();
 });
 const brand = h("b", { class: "brand" }, h("img", { src: "icon.svg", alt: "" }), location.host, release);
 fill(document.body, h("header", {}, brand, h("nav", {}, links), state, account), banner, staleBanner, main);
 const firstStatus = checkMember();
 route();
 repeat(checkWhileLoggedOut, STATUS_EVERY_MS);
+keepToken();
 await firstStatus;
 repeat(checkPeers, PEERS_EVERY_MS);
+preload();
 await pause(STATUS_EVERY_MS);
 repeat(checkMember, STATUS_EVERY_MS);

@@ -16,11 +16,14 @@ async fn users_are_managed_and_see_only_what_they_may() -> Outcome {
     page.open(&member.url, "users").await?;
     page.dialog("Turn on", &[]).await?;
     page.submit(&[("User", "root"), ("Password", "wrong")]).await?;
-    page.sees("dialog", "authentication failed").await?;
+    page.sees("dialog", "The user name or the password is wrong.").await?;
+    assert_eq!(page.eval("document.activeElement.ariaLabel").await?, "Password");
     page.submit(&[("Password", "r")]).await?;
-    page.dialog("New user", &[("Name", "anna"), ("Password", "a")]).await?;
+    page.dialog("New user", &[("Name", "anna"), ("Password", "a"), ("Repeat the password", "a")]).await?;
     page.dialog("New role", &[("Name", "dev")]).await?;
-    page.dialog("Grant role", &[]).await?;
+    page.click("Grant role").await?;
+    page.click("dev").await?;
+    page.submit(&[]).await?;
     for prefix in ["app/", "secret"] {
         page.dialog("Grant permission", &[("Key", prefix)]).await?;
     }
@@ -35,7 +38,7 @@ async fn users_are_managed_and_see_only_what_they_may() -> Outcome {
     page.submit(&[("User", "anna"), ("Password", "a")]).await?;
     page.sees("table", "anna dev Role").await?;
     page.open(&member.url, "keys?key=secret").await?;
-    page.sees(".detail", "permission denied").await?;
+    page.sees(".detail", "Your roles do not permit this.").await?;
     page.sees(".tree", "app/ zone").await?;
 
     // A new password ends the session; the edit must outlive the login.
@@ -63,9 +66,9 @@ async fn forbidden_actions_have_no_buttons() -> Outcome {
     };
     let pages = [
         ("keys?key=theirs/a", "Watching", &["Edit", "Rename", "Delete"][..]),
-        ("keys?folder=theirs/", "Largest keys", &["Import", "Rename", "Delete"]),
+        ("keys?folder=theirs/", "Largest keys", &["Restore", "Import", "Rename", "Delete"]),
         ("cluster", "Members", &["Defragment", "Compact"]),
-        ("leases", "theirs/a", &["Revoke"]),
+        ("leases", "theirs/a", &["Renew", "Revoke"]),
         ("users", "No users", &["New user", "Turn on"]),
     ];
     page.open(&member.url, "live").await?;
@@ -75,19 +78,13 @@ async fn forbidden_actions_have_no_buttons() -> Outcome {
         page.eval(&format!("location.hash = {address:?}")).await?;
         page.sees("main", content).await?;
         offers_none(labels).await?;
-        offers_none(&["New key", "Copy"]).await?;
+        offers_none(&["New key", "New lease", "Copy"]).await?;
     }
     page.click("Allow changes").await?;
     page.sees(BUTTONS, "New user").await?;
 
-    member.client.role_add("dev").await?;
-    member.client.role_grant_permission("dev", Permission::read_write("mine/").with_prefix()).await?;
+    member.enable_auth().await?;
     member.client.role_grant_permission("dev", Permission::read("theirs/").with_prefix()).await?;
-    for (user, role) in [("root", "root"), ("anna", "dev")] {
-        member.client.user_add(user, "p", None).await?;
-        member.client.user_grant_role(user, role).await?;
-    }
-    member.client.auth_enable().await?;
     page.submit(&[("User", "anna"), ("Password", "p")]).await?;
     page.sees("header", "anna").await?;
     for (address, content, labels) in &pages[..4] {
@@ -98,4 +95,80 @@ async fn forbidden_actions_have_no_buttons() -> Outcome {
     }
     page.open(&member.url, "keys?folder=mine/").await?;
     page.sees(BUTTONS, "Export Import Copy Rename Delete").await
+}
+
+#[tokio::test]
+#[ignore = "full tier"]
+async fn forms_for_users_neither_lock_out_nor_take_rights_away() -> Outcome {
+    let Some(page) = Browser::start().await? else { return Ok(()) };
+    let mut member = Member::start(&["--bcrypt-cost=4"]).await?;
+    member.client.user_add("root", "r", None).await?;
+    page.open(&member.url, "users").await?;
+    page.click("Grant role").await?;
+    page.holds("document.querySelector('dialog select')?.matches(':invalid') ?? false").await?;
+    page.click("root").await?;
+    page.submit(&[]).await?;
+    page.dialog("New role", &[("Name", "dev")]).await?;
+    page.dialog("Grant permission", &[("Key", "app/")]).await?;
+    page.sees("table", "read on prefix app/").await?;
+    page.click("Grant permission").await?;
+    page.click("write").await?;
+    page.submit(&[("Key", "app/")]).await?;
+    page.sees("table", "readwrite on prefix app/").await?;
+
+    page.dialog("Turn on", &[]).await?;
+    page.log_in("root", "r").await?;
+    page.click("Password").await?;
+    page.submit(&[("Password", "new"), ("Repeat the password", "nwe")]).await?;
+    page.sees("dialog", "The two passwords differ.").await?;
+    page.click("Cancel").await?;
+    page.click("Revoke root").await?;
+    page.submit(&[]).await?;
+    page.sees("dialog .problem", "root must keep that role").await?;
+    page.click("Cancel").await?;
+
+    // The old password still works, and the page follows what another client does.
+    let mut root = Client::connect([&member.url], Some(ConnectOptions::new().with_user("root", "r"))).await?;
+    for name in ["root ".to_owned(), "x".repeat(400)] {
+        root.user_add(name, "p", None).await?;
+    }
+    page.sees("table", r"root\x20").await?;
+    page.sees("table", "xxxx").await?;
+    page.holds("[...document.querySelectorAll('td button')].every(e => e.getBoundingClientRect().right < innerWidth)").await
+}
+
+#[tokio::test]
+#[ignore = "full tier"]
+async fn forbidden_keys_are_not_shown_as_absent() -> Outcome {
+    const FORBIDDEN: &str = "You may not read any key with this prefix.";
+    let Some(page) = Browser::start().await? else { return Ok(()) };
+    let mut member = Member::start(&["--bcrypt-cost=4"]).await?;
+    member.put_leased("mine/a", "1", 0xa1).await?;
+    member.put_leased("theirs/a", "needle", 0xb2).await?;
+    member.enable_auth().await?;
+    page.open(&member.url, "keys?folder=theirs/").await?;
+    page.log_in("anna", "p").await?;
+    page.sees(".detail", FORBIDDEN).await?;
+    page.fill("Search", "theirs/").await?;
+    page.sees(".tree", FORBIDDEN).await?;
+    page.fill("Search", "needle").await?;
+    page.click("Value").await?;
+    page.sees(".tree", "No keys among those that you may read.").await?;
+    page.click("Overview").await?;
+    page.sees(".detail", "This shows only the keys that you may read.").await?;
+
+    page.click("Leases").await?;
+    page.sees("main", "You may not list the leases.").await?;
+    page.fill("Find", "a1\n").await?;
+    page.sees("table", "2 h 30 min mine/a Renew Revoke").await?;
+    page.fill("Find", "b2\n").await?;
+    page.sees("table", "2 h 30 min You may not read them all.").await?;
+
+    // A watch that loses its permission says so in a sentence.
+    page.click("Live").await?;
+    page.sees("main", "Watching").await?;
+    page.eval("void new MutationObserver(() => (window.seen += document.body.innerText)).observe(document.body, {childList: true, subtree: true})").await?;
+    member.client.user_revoke_role("anna", "dev").await?;
+    page.sees("main", FORBIDDEN).await?;
+    page.holds("!window.seen.includes('rpc error')").await
 }

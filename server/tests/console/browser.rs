@@ -180,6 +180,30 @@ impl Browser {
         Ok(self.client.active_element().await?.send_keys(keys).await?)
     }
 
+    /// Minimizes the window, which hides the tab.
+    pub(crate) async fn hide(&self) -> Outcome {
+        self.client.minimize_window().await?;
+        self.holds("document.hidden").await
+    }
+
+    pub(crate) async fn show(&self) -> Outcome {
+        self.client.set_window_size(1400, 1000).await?;
+        self.holds("!document.hidden").await
+    }
+
+    /// Waits until a JavaScript expression is true.
+    pub(crate) async fn holds(&self, expression: &str) -> Outcome {
+        self.step(expression.to_owned(), async || {
+            if self.eval(expression).await? == true { Ok(()) } else { Err("it is not true".into()) }
+        })
+        .await
+    }
+
+    pub(crate) async fn log_in(&self, user: &str, password: &str) -> Outcome {
+        self.submit(&[("User", user), ("Password", password)]).await?;
+        self.sees_no("dialog", "Log in").await
+    }
+
     /// Fills in the open dialog and submits it.
     pub(crate) async fn submit(&self, fields: &[(&str, &str)]) -> Outcome {
         for (label, text) in fields {

@@ -86,7 +86,7 @@ async fn a_certificate_names_the_user_once_authentication_is_on() -> Outcome {
     page.submit(&[]).await?;
     page.sees("header", "alice").await?;
     page.open(&secured.url, "keys?key=other").await?;
-    page.sees(".detail", "permission denied").await?;
+    page.sees(".detail", "Your roles do not permit this.").await?;
     page.open(&secured.url, "keys?key=app/a").await?;
     page.dialog("Edit", &[("Value", "changed")]).await?;
     page.sees(".value", "changed").await?;

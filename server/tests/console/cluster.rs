@@ -33,6 +33,7 @@ async fn a_member_is_observed_and_maintained() -> Outcome {
     assert_eq!(http(member.server.endpoint(), "POST", "/v3/maintenance/alarm", &alarm).status, 200);
     page.click("Cluster").await?;
     page.sees(".banner.critical", "Member default is out of space (NOSPACE), so").await?;
+    page.sees(".banner.critical", "click Compact, and Disarm the alarm.").await?;
     page.sees(".state.bad", "NOSPACE alarm").await?;
     page.sees(".plot b", "/s").await?;
     page.sees(".plot b", "MiB").await?;

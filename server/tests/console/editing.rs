@@ -156,3 +156,38 @@ async fn the_focus_stays_with_the_key_after_the_shortcut() -> Outcome {
     page.press(&save).await?;
     page.sees(".detail:focus-within", "This key does not exist").await
 }
+
+#[tokio::test]
+#[ignore = "full tier"]
+async fn dialogs_open_once_and_recover_from_a_refusal() -> Outcome {
+    let Some(page) = Browser::start().await? else { return Ok(()) };
+    let member = Member::start(&[]).await?;
+    let save = format!("{}{}{}", Key::Control, Key::Enter, Key::Null);
+    member.put("taken", "theirs").await?;
+    page.open(&member.url, "keys").await?;
+    page.click("New key").await?;
+    page.submit(&[("Key", "taken"), ("Value", "mine")]).await?;
+    page.sees("dialog", "The key already exists.").await?;
+    page.fill("Key", "free").await?;
+    assert_eq!(page.text("dialog :is(.problem, .diff, .primary)").await?, "Save");
+    // The answer to a withdrawn question is not taken for granted.
+    page.fill("Key", &format!("taken{save}")).await?;
+    page.sees("dialog", "The key already exists.").await?;
+    page.fill("Key", &format!("free{save}")).await?;
+    page.sees(".value", "mine").await?;
+    assert_eq!(member.get("taken").await?, Some("theirs".into()));
+
+    page.click("Edit").await?;
+    page.upload("Value from a file", &vec![b'x'; 3 << 20]).await?;
+    page.submit(&[]).await?;
+    page.sees("dialog .problem", "The request is too large for the member's --max-request-bytes.").await?;
+    page.click("Cancel").await?;
+
+    page.click("Cluster").await?;
+    page.sees("main", "Members").await?;
+    page.eval("[...document.querySelectorAll('button')].filter(e => e.innerText === 'Compact').map(e => [e.click(), e.click()])").await?;
+    page.submit(&[]).await?;
+    page.sees(".toast", "Compacted.").await?;
+    assert_eq!(page.text("dialog").await?, "");
+    Ok(())
+}

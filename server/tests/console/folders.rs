@@ -206,8 +206,25 @@ async fn a_deleted_folder_is_found_and_restored() -> Outcome {
     assert_eq!(member.folder("a").await?.len(), 1);
     page.click("Recently deleted").await?;
     page.sees(".detail", "Older history was compacted").await?;
-    page.sees(".deletions", "7 a/lock a/unseen").await?;
+    page.sees(".changes", "7 deleted a/lock deleted a/unseen").await?;
     page.dialog("Restore 2 keys", &[]).await?;
     assert_eq!((member.folder("a").await?, member.lease_of("a/lock").await?), (all, Some(7)));
     Ok(())
+}
+
+#[tokio::test]
+#[ignore = "full tier"]
+async fn a_folders_name_keeps_its_separator_and_its_script() -> Outcome {
+    let Some(page) = Browser::start().await? else { return Ok(()) };
+    let member = Member::start(&[]).await?;
+    member.put("/store/a", "1").await?;
+    page.open(&member.url, "keys?folder=/store/").await?;
+    page.click("Rename").await?;
+    page.submit(&[("New prefix", "/市场")]).await?;
+    page.sees("dialog", "New 1").await?;
+    page.submit(&[]).await?;
+    page.sees(".detail", "Renamed 1 key.").await?;
+    assert_eq!(member.folder("").await?, [("/市场/a".into(), "1".into())]);
+    page.dialog("Export", &[]).await?;
+    page.downloaded("市场-3.jsonl").await.map(drop)
 }

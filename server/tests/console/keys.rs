@@ -8,6 +8,7 @@ use crate::{
     },
     support::{Server, http},
 };
+use etcd_client::{Txn, TxnOp};
 use fantoccini::key::Key;
 
 #[tokio::test]
@@ -39,7 +40,7 @@ async fn keys_are_walked_formatted_and_searched() -> Outcome {
     page.fill("Search", "user").await?;
     page.sees(".tree", "Names that contain it: cache:user").await?;
     page.fill("Search", "eedl").await?;
-    page.sees(".tree", "No keys").await?;
+    page.sees(".tree", "No keys. Search is case-sensitive.").await?;
     page.click("Value").await?;
     page.sees(".tree", "cache:user").await?;
     page.sees_no(".tree", "config").await
@@ -146,7 +147,7 @@ async fn stored_markup_and_bytes_render_as_text() -> Outcome {
 
 #[tokio::test]
 #[ignore = "full tier"]
-async fn live_changes_survive_a_pause_and_a_killed_member() -> Outcome {
+async fn live_changes_survive_a_pause_a_hidden_tab_and_a_killed_member() -> Outcome {
     let Some(page) = Browser::start().await? else { return Ok(()) };
     let flags = ["--listen-client-urls", &free_url()];
     let member = Member::start(&flags).await?;
@@ -155,10 +156,22 @@ async fn live_changes_survive_a_pause_and_a_killed_member() -> Outcome {
     page.click("Pause").await?;
     member.put("in/1", "").await?;
     member.put("out", "").await?;
-    page.sees("header", "Revision 3").await?;
+    member.put("out", "").await?;
+    page.sees("header", "Revision 4").await?;
     assert_eq!(page.text(".feed").await?, "");
+    member.client.kv_client().compact(4, None).await?;
+    page.eval("window.paused = Date.now()").await?;
+    page.holds("Date.now() > paused + 1000").await?;
     page.click("Resume").await?;
     page.sees(".feed", "in/1").await?;
+    page.holds("new Date(document.querySelector('.feed time').title) <= paused").await?;
+    // The watch was connected while the revisions that are now compacted passed, so it has missed nothing.
+    page.holds("Date.now() > paused + 5000").await?;
+    page.hide().await?;
+    page.sees("main", "Reconnecting").await?;
+    page.show().await?;
+    page.sees("main", "Watching").await?;
+    assert!(!page.text("main").await?.contains("missing"));
     member.server.kill();
     page.sees(".banner", "No connection").await?;
     page.sees("main", "Reconnecting").await?;
@@ -167,11 +180,12 @@ async fn live_changes_survive_a_pause_and_a_killed_member() -> Outcome {
     page.sees(".feed", "in/2").await?;
     assert_eq!(page.text(".feed a").await?, "in/2 in/1");
     page.sees_no(".banner", "No connection").await?;
-    page.click("Pause").await?;
+    page.hide().await?;
+    page.sees("main", "Reconnecting").await?;
     member.put("in/3", "").await?;
     member.put("in/4", "").await?;
-    member.client.kv_client().compact(6, None).await?;
-    page.click("Resume").await?;
+    member.client.kv_client().compact(7, None).await?;
+    page.show().await?;
     page.sees("main", "Changes may be missing").await?;
     page.sees(".feed a", "in/4 in/2 in/1").await
 }
@@ -214,4 +228,40 @@ async fn root_leads_to_the_console_where_outer_spaces_are_visible() -> Outcome {
     page.click(r"\x20a b\x20\x20").await?;
     page.sees(".detail h1", r"\x20a b\x20\x20").await?;
     page.sees(".value", "padded").await
+}
+
+#[tokio::test]
+#[ignore = "full tier"]
+async fn the_tree_shows_a_linked_key_and_notices_replaced_keys() -> Outcome {
+    let Some(page) = Browser::start().await? else { return Ok(()) };
+    let mut member = Member::start(&[]).await?;
+    let puts: Vec<_> = (0..120).map(|n| TxnOp::put(format!("a/{n:03}"), "", None)).collect();
+    member.client.txn(Txn::new().and_then(puts)).await?;
+    member.put("a/sub/deep", "").await?;
+    page.open(&member.url, "keys?key=a/sub/deep").await?;
+    page.sees(".tree", "099 Show more… sub/ 1 deep").await?;
+    page.sees("[aria-selected=true]", "deep").await?;
+    page.click("Show more…").await?;
+    page.sees(".tree", "099 100").await?;
+    assert_eq!(page.text("[aria-selected=true]").await?, "deep");
+
+    page.click("Open folder a/").await?;
+    page.sees(".sizes", "Keys 121").await?;
+    member
+        .client
+        .txn(Txn::new().and_then([TxnOp::delete("a/000", None), TxnOp::put("a/new", "", None)]))
+        .await?;
+    page.sees("aside", "Keys were added or removed").await?;
+    member.put("a/newer", "").await?;
+    page.click("Refresh").await?;
+    page.sees(".sizes", "Keys 122").await?;
+
+    page.client.set_window_size(600, 800).await?;
+    page.holds("!document.querySelector('aside').checkVisibility()").await?;
+    page.eval("document.querySelector('.back').focus()").await?;
+    page.press("/").await?;
+    assert_eq!(page.eval("document.activeElement.ariaLabel").await?, "Search");
+    page.client.set_window_size(1000, 800).await?;
+    page.eval("document.querySelector('.settings').style.fontSize = '24px'").await?;
+    page.holds("document.querySelector('.settings [type=number]').offsetWidth > 120").await
 }

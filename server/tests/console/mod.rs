@@ -8,13 +8,17 @@ mod cluster;
 mod editing;
 mod files;
 mod folders;
+mod history;
 mod keys;
 mod kubernetes;
+mod leases;
 mod member;
 mod other_sites;
+mod outages;
 pub(crate) mod proxy;
 mod samples;
 mod scale;
 mod serving;
+mod sessions;
 
 type Outcome<T = ()> = Result<T, Box<dyn std::error::Error>>;

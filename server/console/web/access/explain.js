@@ -1,7 +1,7 @@
 // Permissions in words, and the effective rights of a user on a key.
 import { grantsOfUser } from "../etcd/rights.js";
 import { NO_END, contains, keySpan, prefixSpan } from "../etcd/spans.js";
-import { brief, unescaped } from "../text/bytes.js";
+import { brief, unescaped, visibleName } from "../text/bytes.js";
 import { choice, input } from "../ui/dialog.js";
 import { badge, div, fill, h, loading } from "../ui/dom.js";
 
@@ -21,15 +21,19 @@ async function verdicts(user, key) {
   return ["read", "write"].map((right) => {
     const reasons = covering
       .filter(({ type }) => type.toLowerCase().includes(right))
-      .map((grant) => `Role ${grant.role} grants ${describe(grant)}.`);
+      .map((grant) => `Role ${visibleName(grant.role)} grants ${describe(grant)}.`);
     if (reasons.length > 0) return div("row", badge(`may ${right}`, "good"), reasons.join(" "));
-    return div("row", badge(`may not ${right}`, "bad"), `No role of ${user} grants it on this key.`);
+    return div(
+      "row",
+      badge(`may not ${right}`, "bad"),
+      `No role of ${visibleName(user)} grants it on this key.`,
+    );
   });
 }
 
 /** @param {string[]} users */
 export function explainer(users) {
-  const user = choice("Rights of", users);
+  const user = choice("Rights of", users, visibleName);
   const key = input("On key", { required: true, placeholder: "Key" });
   const answer = h("div", { role: "status" });
   const form = h(

@@ -1,41 +1,75 @@
 // Dialogs that change users and roles. Each resolves to whether it did.
 import { acceptsCertificate, call, session } from "../etcd/gateway.js";
+import { grantsOfRole } from "../etcd/rights.js";
 import { NO_END, keySpan, prefixSpan, toWire } from "../etcd/spans.js";
-import { unescaped } from "../text/bytes.js";
+import { unescaped, visibleName } from "../text/bytes.js";
 import { ask, choice, field, input } from "../ui/dialog.js";
 import { div, note } from "../ui/dom.js";
 
-const newPassword = () =>
-  input("Password", { type: "password", required: true, autocomplete: "new-password" });
+/** A password that is typed twice, because a typo in root's would lock out the only administrator. */
+function newPassword() {
+  const [first, second] = ["Password", "Repeat the password"].map((label) =>
+    input(label, { type: "password", required: true, autocomplete: "new-password" }),
+  );
+  const read = () => {
+    if (first.value !== second.value) throw new Error("The two passwords differ.");
+    return first.value;
+  };
+  return { element: [field(first), field(second)], read };
+}
+
+function newName() {
+  const name = input("Name", { required: true });
+  const read = () => {
+    if (name.value !== name.value.trim()) throw new Error("The name begins or ends with a space.");
+    return name.value;
+  };
+  return { element: field(name), read };
+}
 
 export function addUser() {
-  const [name, password] = [input("Name", { required: true }), newPassword()];
-  return ask({ title: "New user", verb: "Add" }, [field(name), field(password)], () =>
-    call("auth/user/add", { name: name.value, password: password.value }),
+  const [name, password] = [newName(), newPassword()];
+  return ask({ title: "New user", verb: "Add" }, [name.element, password.element], () =>
+    call("auth/user/add", { name: name.read(), password: password.read() }),
   );
 }
 
 /** @param {string} name */
 export function changePassword(name) {
   const password = newPassword();
-  return ask({ title: `New password for ${name}`, verb: "Change" }, field(password), () =>
-    call("auth/user/changepw", { name, password: password.value }),
+  return ask({ title: `New password for ${visibleName(name)}`, verb: "Change" }, password.element, () =>
+    call("auth/user/changepw", { name, password: password.read() }),
   );
 }
 
 export function addRole() {
-  const name = input("Name", { required: true });
-  return ask({ title: "New role", verb: "Add" }, field(name), () =>
-    call("auth/role/add", { name: name.value }),
+  const name = newName();
+  return ask({ title: "New role", verb: "Add" }, name.element, () =>
+    call("auth/role/add", { name: name.read() }),
   );
 }
 
 /** @param {string} user @param {string[]} roles */
 export function grantRole(user, roles) {
-  const role = choice("Role", [...roles.filter((name) => name !== "root"), "root"]);
-  return ask({ title: `Grant a role to ${user}`, verb: "Grant" }, field(role), () =>
+  const names = ["", ...roles.filter((name) => name !== "root"), "root"];
+  const role = choice("Role", names, (name) => (name ? visibleName(name) : "Choose a role"));
+  role.required = true;
+  return ask({ title: `Grant a role to ${visibleName(user)}`, verb: "Grant" }, field(role), () =>
     call("auth/user/grant", { user, role: role.value }),
   );
+}
+
+/**
+ * etcd replaces a role's permission on the same range, so the access that it had is granted again.
+ * @param {string} name @param {string} type @param {Span} span
+ */
+async function addPermission(name, type, span) {
+  const { key, range_end } = toWire(span);
+  const held = (await grantsOfRole(name)).find(
+    ({ wire }) => wire.key === key && (wire.range_end ?? "") === range_end,
+  );
+  const permType = held && held.type !== type ? "READWRITE" : type;
+  await call("auth/role/grant", { name, perm: { permType, key, range_end } });
 }
 
 /** @param {string} name */
@@ -47,13 +81,13 @@ export function grantPermission(name) {
   scope.onchange = () =>
     ([key.disabled, end.disabled] = [scope.value === "all keys", scope.value !== "range"]);
   return ask(
-    { title: `Grant a permission to ${name}`, verb: "Grant" },
+    { title: `Grant a permission to ${visibleName(name)}`, verb: "Grant" },
     [type, scope, key, end].map((control) => field(control)),
     () => {
       const start = key.disabled ? "" : unescaped(key.value);
       const span = scope.value === "key" ? keySpan(start) : prefixSpan(start);
       if (!end.disabled) span.end = unescaped(end.value) || NO_END;
-      return call("auth/role/grant", { name, perm: { permType: type.value.toUpperCase(), ...toWire(span) } });
+      return addPermission(name, type.value.toUpperCase(), span);
     },
   );
 }

@@ -1,5 +1,6 @@
 // The login form. The password is sent once and not kept.
 import { call, isRefusal, session } from "../etcd/gateway.js";
+import { reads } from "../etcd/kv.js";
 import { ask, field, input } from "../ui/dialog.js";
 import { note } from "../ui/dom.js";
 
@@ -14,17 +15,31 @@ export function logIn(why) {
   const required = !session.viaGrpc || session.token !== "";
   session.token = "";
   return ask(
-    { title: "Log in", verb: "Log in", required },
+    { title: "Log in", verb: "Log in", login: true, required },
     [reason, field(name), field(password)],
     async () => {
       try {
         const user = name.value;
         const { token } = await call("auth/authenticate", { name: user, password: password.value });
+        // A login proves that there is a quorum, so the user's rights can be read.
+        reads.local = false;
+        // The page must be gone before the dialog stops hiding it.
+        const before = session.user;
         Object.assign(session, { user, token });
+        if (user !== before) session.changed(before);
       } catch (error) {
-        if (!isRefusal(error, /authentication is not enabled/)) throw error;
-        session.user = "";
+        if (isRefusal(error, /authentication is not enabled/)) return logOut();
+        password.focus();
+        password.select();
+        throw error;
       }
     },
   );
+}
+
+/** Continues without a user, because authentication was disabled. */
+export function logOut() {
+  const before = session.user;
+  Object.assign(session, { user: "", token: "", viaGrpc: false });
+  session.changed(before);
 }

@@ -1,32 +1,44 @@
 // Users and roles: all of them for an administrator, their own for other users.
+import { latest } from "../cluster/metrics.js";
 import { call, session } from "../etcd/gateway.js";
 import { reads } from "../etcd/kv.js";
 import { grantsOfRole, rolesOf, unlessDenied } from "../etcd/rights.js";
+import { repeat } from "../etcd/timing.js";
+import { visibleName } from "../text/bytes.js";
 import { badge, button, div, fill, h, heading, loading, table } from "../ui/dom.js";
 import { describe, explainer } from "./explain.js";
 import * as forms from "./forms.js";
 
 /** A button for administrators. @typedef {(label: string, form: () => Promise<boolean>, className?: string) => HTMLElement | undefined} Action */
 
+const CHECK_MS = 1000;
+
 /** @type {View} */
-export function usersView() {
+export function usersView(_, signal) {
   const page = div("page");
-  const reload = () =>
-    fill(
-      page,
-      loading(() => load(reload)),
-    );
+  /** The revision of the users and roles on the page. Polling them would write to the log. */
+  let shown = Infinity;
+  const read = async () => {
+    if (reads.local) throw new Error("Users and roles can be read only with a quorum, and not on a learner.");
+    const { enabled = false, authRevision = 0 } = await call("auth/status");
+    const content = await load(enabled, reload);
+    shown = Number(authRevision);
+    return content;
+  };
+  const reload = () => {
+    shown = Infinity;
+    fill(page, loading(read));
+  };
   reload();
+  repeat(() => latest.authRevision > shown && reload(), CHECK_MS, signal);
   return page;
 }
 
-/** @param {() => void} reload */
-async function load(reload) {
-  if (reads.local) throw new Error("Users and roles can be read only with a quorum, and not on a learner.");
+/** @param {boolean} enabled Whether authentication is. @param {() => void} reload */
+async function load(enabled, reload) {
   const all = await call("auth/user/list").catch(unlessDenied);
   const users = all ? (all.users ?? []) : [session.user];
   const roles = all ? ((await call("auth/role/list")).roles ?? []) : await rolesOf(session.user);
-  const enabled = !all || (await call("auth/status")).enabled;
   /** @type {Action} */
   const action = (label, form, className) =>
     all && !session.readOnly ? button(label, async () => (await form()) && reload(), className) : undefined;
@@ -61,12 +73,16 @@ function chip(text, revoke) {
 /** @param {string} name @param {string[]} roles @param {Action} action */
 async function userRow(name, roles, action) {
   const chips = (await rolesOf(name)).map((role) => {
-    const revoke = () => forms.takeAway("Revoke", `${role} from ${name}`, "auth/user/revoke", { name, role });
-    return chip(role, action("×", revoke));
+    const revoke = () =>
+      forms.takeAway("Revoke", `${visibleName(role)} from ${visibleName(name)}`, "auth/user/revoke", {
+        name,
+        role,
+      });
+    return chip(visibleName(role), action("×", revoke));
   });
-  const remove = () => forms.takeAway("Delete", `user ${name}`, "auth/user/delete", { name });
+  const remove = () => forms.takeAway("Delete", `user ${visibleName(name)}`, "auth/user/delete", { name });
   return [
-    h("b", {}, name),
+    h("b", { class: "account" }, visibleName(name)),
     div("row", chips),
     [
       action("Grant role", () => forms.grantRole(name, roles)),
@@ -81,16 +97,16 @@ async function roleRow(role, action) {
   const chips = (await grantsOfRole(role)).map((grant) => {
     const { key, range_end } = grant.wire;
     const revoke = () =>
-      forms.takeAway("Revoke", `${describe(grant)} from ${role}`, "auth/role/revoke", {
+      forms.takeAway("Revoke", `${describe(grant)} from ${visibleName(role)}`, "auth/role/revoke", {
         role,
         key,
         range_end,
       });
     return chip(describe(grant), role === "root" ? undefined : action("×", revoke));
   });
-  const remove = () => forms.takeAway("Delete", `role ${role}`, "auth/role/delete", { role });
+  const remove = () => forms.takeAway("Delete", `role ${visibleName(role)}`, "auth/role/delete", { role });
   return [
-    h("b", {}, role),
+    h("b", { class: "account" }, visibleName(role)),
     div("row", chips),
     [
       role !== "root" && action("Grant permission", () => forms.grantPermission(role)),

@@ -1,5 +1,5 @@
 // Maintenance actions. Each asks for confirmation first.
-import { call, stream } from "../etcd/gateway.js";
+import { call, isRefusal, stream } from "../etcd/gateway.js";
 import { toArray } from "../text/bytes.js";
 import { Sha256 } from "../text/sha256.js";
 import { size } from "../text/units.js";
@@ -31,7 +31,7 @@ export async function compact() {
     { title: "Compact the history?", verb: "Compact", danger: true },
     field(revision, "Older versions of all keys are discarded on all members. This cannot be undone."),
     async (signal) => {
-      await call("kv/compaction", { revision: revision.value }, signal);
+      await call("kv/compaction", { revision: revision.value, physical: true }, signal);
       toast("Compacted.");
     },
   );
@@ -70,7 +70,13 @@ export function moveLeader({ ID, name }) {
   return ask(
     { title: `Make ${name} the leader?`, verb: "Move leader" },
     note("Writes pause for a moment."),
-    () => call("maintenance/transfer-leadership", { targetID: ID }),
+    () =>
+      call("maintenance/transfer-leadership", { targetID: ID }).catch((cause) => {
+        if (!isRefusal(cause, /timed out/)) throw cause;
+        throw new Error(`${name} did not become the leader in time. It may be unreachable or lagging.`, {
+          cause,
+        });
+      }),
   );
 }
 

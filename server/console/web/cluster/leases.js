@@ -1,16 +1,14 @@
-// Leases, and the locks and elections built on them.
-//
-// A contender for either writes the key NAME/LEASE-IN-HEX under its lease, and the oldest such key holds.
+// The page of leases: finding, granting, renewing and revoking them.
 import { call } from "../etcd/gateway.js";
-import { range, reads } from "../etcd/kv.js";
+import { reads } from "../etcd/kv.js";
+import { describeLease, grant, idsIn, renew } from "../etcd/leases.js";
 import { mayWrite, mayWriteSome, unlessDenied } from "../etcd/rights.js";
-import { keySpan, prefixSpan } from "../etcd/spans.js";
-import { brief, unescaped } from "../text/bytes.js";
+import { keySpan } from "../etcd/spans.js";
+import { unescaped } from "../text/bytes.js";
 import { duration, hexId, number } from "../text/units.js";
-import { ask, searchForm } from "../ui/dialog.js";
+import { ask, field, input, searchForm } from "../ui/dialog.js";
 import {
   andMore,
-  badge,
   button,
   code,
   div,
@@ -21,113 +19,107 @@ import {
   polled,
   table,
   titled,
+  toast,
 } from "../ui/dom.js";
+import { Locks } from "./locks.js";
 
 const PAGE_LEASES = 25;
 const SHOWN_KEYS = 10;
-/** The member sorts a queue by visiting all its keys, so larger prefixes are not taken for one. */
-const MAX_QUEUE = 10_000;
 const REFRESH_MS = 5000;
 
 /** @type {View} */
 export function leasesView(params, signal) {
   const query = params.get("find") ?? "";
+  const locks = new Locks();
+  /** @param {() => Promise<void>} reload */
+  const load = async (reload) => {
+    if (reads.local)
+      throw new Error("Only the leader knows the time left of leases, and this member cannot ask it.");
+    const listed = await call("lease/leases").catch(unlessDenied);
+    const ids = await matching(listed?.leases?.map(({ ID }) => ID) ?? [], query);
+    let whenEmpty = query ? "No lease has this ID." : "No leases.";
+    if (!listed && !query) whenEmpty = "You may not list the leases. Find yours by its ID.";
+    return Promise.all([
+      locks.section(ids, unescaped(query), signal),
+      leaseSection(ids, params, whenEmpty, reload),
+    ]);
+  };
   return div(
     "page stack",
     searchForm("leases", "Find", "Find", "Lease ID, or name of a lock or election", query),
-    polled(() => load(query, Number(params.get("from")) || 0), signal, REFRESH_MS),
+    polled(load, signal, REFRESH_MS),
   );
 }
 
-/** @param {string} query @param {number} from */
-async function load(query, from) {
-  if (reads.local)
-    throw new Error("Only the leader knows the time left of leases, and this member cannot ask it.");
-  const listed = await call("lease/leases").catch(unlessDenied);
-  const ids = (listed?.leases ?? [])
-    .map(({ ID }) => ID)
-    .filter((id) => hexId(id).padStart(16, "0").includes(query))
-    .sort();
-  const leases = await Promise.all(
-    ids.slice(from, from + PAGE_LEASES).map((ID) => call("lease/timetolive", { ID, keys: true })),
-  );
-  const names = new Set([...(query ? [unescaped(query)] : []), ...leases.flatMap(lockNames)]);
-  const queues = await Promise.all(
-    [...names]
-      .sort()
-      .slice(0, PAGE_LEASES)
-      .map((name) => queueRows(name).catch(unlessDenied)),
-  );
+/**
+ * The listed leases whose ID contains `query`, and the one that it names. A user may look up a lease without the
+ * right to list them.
+ * @param {string[]} listed @param {string} query
+ */
+async function matching(listed, query) {
+  const part = query.trim().toLowerCase().replace(/^0x/, "");
+  const named = await Promise.all(idsIn(query).map(describeLease));
+  const partial = listed.filter((id) => hexId(id).padStart(16, "0").includes(part)).sort();
+  return [...new Set([...named.flatMap((lease) => lease?.id ?? []), ...partial])];
+}
+
+/** @param {string[]} ids @param {URLSearchParams} params @param {string} whenEmpty @param {() => Promise<void>} reload */
+async function leaseSection(ids, params, whenEmpty, reload) {
+  // The page in the address may be gone, because leases have ended.
+  const lastPage = Math.floor((ids.length - 1) / PAGE_LEASES) * PAGE_LEASES;
+  const from = Math.max(0, Math.min(Number(params.get("from")) || 0, lastPage));
+  const leases = await Promise.all(ids.slice(from, from + PAGE_LEASES).map(describeLease));
+  const rows = leases.flatMap((lease) => (lease ? [leaseRow(lease, reload)] : []));
   const link = (label = "", to = 0) =>
-    h("a", { href: `#leases?${new URLSearchParams({ find: query, from: String(to) })}` }, label);
-  const partial = ids.length > PAGE_LEASES || names.size > PAGE_LEASES;
+    h(
+      "a",
+      { href: `#leases?${new URLSearchParams({ find: params.get("find") ?? "", from: String(to) })}` },
+      label,
+    );
   return [
-    heading(
-      "Locks and elections",
-      partial && note(`Up to ${PAGE_LEASES}, of the leases below. Find others by name.`),
-    ),
-    table(
-      ["Name", "Holder", "Queue"],
-      queues.flatMap((rows) => rows ?? []),
-      "None found.",
-    ),
     heading(
       "Leases",
       from > 0 && link("Previous", from - PAGE_LEASES),
-      note(`${leases.length} of ${number(ids.length)}`),
+      note(`${rows.length} of ${number(ids.length)}`),
       from + PAGE_LEASES < ids.length && link("Next", from + PAGE_LEASES),
+      mayWriteSome() && button("New lease", newLease),
     ),
-    table(
-      ["ID", "Time left", "Granted", "Keys", ""],
-      leases.map(leaseRow),
-      listed ? "No leases." : "You may not list the leases.",
-    ),
+    table(["ID", "Time left", "Granted", "Keys", ""], rows, whenEmpty),
   ];
 }
 
-/** @param {Wire.Lease} lease */
-function lockNames({ ID, keys = [] }) {
-  const suffix = `/${hexId(ID)}`;
-  return keys
-    .map(atob)
-    .filter((key) => key.endsWith(suffix))
-    .map((key) => key.slice(0, -suffix.length));
+function newLease() {
+  const lifetime = input("Lifetime in seconds", { type: "number", min: 1, required: true });
+  const hint = "To attach a key, edit the key and enter the lease's ID.";
+  return ask({ title: "New lease", verb: "Grant" }, field(lifetime, hint), async () => {
+    location.hash = `leases?find=${hexId(await grant(Number(lifetime.value)))}`;
+  });
 }
 
-/** One row, or none if `name` is not a lock or election. @param {Bytes} name @returns {Promise<Child[][]>} */
-async function queueRows(name) {
-  const span = prefixSpan(`${name}/`);
-  const { count } = await range(span, { count_only: true });
-  if (count > MAX_QUEUE) return [[code(brief(name)), "–", `${number(count)} keys, too many to order`]];
-  const { entries } = await range(span, { sort_target: "CREATE", sort_order: "ASCEND", limit: SHOWN_KEYS });
-  if (!entries.some(({ key, lease }) => lease !== "0" && key.endsWith(`/${hexId(lease)}`))) return [];
-  const [holder, ...queue] = entries.map(({ key, value }, at) =>
-    div(
-      "row",
-      keyLink(key, 0, brief(key.slice(name.length + 1))),
-      value && badge(brief(value, 60), at ? "" : "good"),
-    ),
-  );
-  return [
-    [code(brief(name)), holder, queue.length > 0 ? [queue, andMore(count - SHOWN_KEYS)] : note("empty")],
-  ];
-}
-
-/** @param {Wire.Lease} lease */
-function leaseRow({ ID, TTL = "0", grantedTTL = "0", keys = [] }) {
+/** @param {import("../etcd/leases.js").Lease} lease @param {() => Promise<void>} reload */
+function leaseRow({ id, left, granted, keys }, reload) {
   const revoke = () =>
     ask(
-      { title: `Revoke lease ${hexId(ID)}?`, verb: "Revoke", danger: true },
+      { title: `Revoke lease ${hexId(id)}?`, verb: "Revoke", danger: true },
       note("All its keys are deleted."),
-      () => call("lease/revoke", { ID }),
+      async () => {
+        await call("lease/revoke", { ID: id });
+        await reload();
+      },
     );
+  const restart = async () => {
+    toast(`Lease ${hexId(id)} has ${duration(await renew(id))} left.`);
+    await reload();
+  };
+  const allowed = mayWriteSome() && keys?.every((key) => mayWrite(keySpan(key)));
   return [
-    code(hexId(ID)),
-    div("row", h("progress", { value: TTL, max: grantedTTL }), duration(TTL)),
-    duration(grantedTTL),
-    [keys.slice(0, SHOWN_KEYS).map((key) => div("", keyLink(atob(key)))), andMore(keys.length - SHOWN_KEYS)],
-    mayWriteSome() &&
-      keys.every((key) => mayWrite(keySpan(atob(key)))) &&
-      titled(button("Revoke", revoke, "danger"), hexId(ID)),
+    code(hexId(id)),
+    div("row", h("progress", { value: left, max: granted }), duration(left)),
+    duration(granted),
+    keys
+      ? [keys.slice(0, SHOWN_KEYS).map((key) => div("", keyLink(key))), andMore(keys.length - SHOWN_KEYS)]
+      : note("You may not read them all."),
+    allowed &&
+      [button("Renew", restart), button("Revoke", revoke, "danger")].map((each) => titled(each, hexId(id))),
   ];
 }

@@ -9,6 +9,8 @@ const MAX_STEP_MS = 30_000;
 
 /** The last minutes; NaN where a figure is unknown. @type {Point[]} */
 export const points = [];
+/** The revision of the users and roles in the last scrape. */
+export const latest = { authRevision: 0 };
 /** @type {ReturnType<typeof parse> | undefined} */
 let previous;
 
@@ -34,6 +36,8 @@ function parse(text) {
     archiveAge: total("oxetcd_archive_enabled") ? total("oxetcd_archive_age_seconds") : NaN,
     release: [...sums("oxetcd_build_info", "version").keys()].join(),
     hasLeader: total("etcd_server_has_leader") !== 0,
+    isLearner: total("etcd_server_is_learner") === 1,
+    authRevision: total("etcd_debugging_auth_revision"),
     hasDatastore: sums("oxetcd_engine_info", "engine").has("datastore"),
     latency: sums("etcd_server_request_duration_seconds_bucket", "le"),
     fsync: sums("etcd_disk_wal_fsync_duration_seconds_bucket", "le"),
@@ -57,7 +61,11 @@ function p99(now, before) {
 }
 
 /** Reads /metrics. */
-export const scrape = async () => parse(await (await request("metrics")).text());
+export async function scrape() {
+  const metrics = parse(await (await request("metrics")).text());
+  latest.authRevision = metrics.authRevision;
+  return metrics;
+}
 
 /** Reads /metrics and adds a point. */
 export async function sample() {

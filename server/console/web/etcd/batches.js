@@ -7,6 +7,16 @@ const MAX_OPERATIONS = 128;
 const MAX_BYTES = 512 << 10;
 const TOO_LARGE = /too many operations|too large|larger than|^HTTP 413/;
 
+/** The first of `items` that fit into one transaction, and at least one. @template T @param {T[]} items @param {(item: T) => number} bytesOf */
+function firstBatch(items, bytesOf) {
+  let bytes = 0;
+  return items.filter((item, at) => (bytes += bytesOf(item)) <= MAX_BYTES || at === 0);
+}
+
+/** Whether `inBatches` begins with all items in one part. @template T @param {T[]} items @param {{operations: number, bytes: (item: T) => number}} cost */
+export const fitsOneBatch = (items, cost) =>
+  items.length * cost.operations <= MAX_OPERATIONS && firstBatch(items, cost.bytes).length === items.length;
+
 /**
  * Calls `run` with consecutive parts of `items`. A part that is refused for its size is halved.
  * @template T
@@ -16,10 +26,7 @@ const TOO_LARGE = /too many operations|too large|larger than|^HTTP 413/;
 export async function inBatches(items, cost, run) {
   let most = Math.floor(MAX_OPERATIONS / cost.operations);
   for (let at = 0; at < items.length;) {
-    let bytes = 0;
-    const batch = items
-      .slice(at, at + most)
-      .filter((item, n) => (bytes += cost.bytes(item)) <= MAX_BYTES || !n);
+    const batch = firstBatch(items.slice(at, at + most), cost.bytes);
     try {
       await run(batch);
       at += batch.length;

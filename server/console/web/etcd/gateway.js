@@ -2,7 +2,7 @@
 import { METHODS, READS } from "./methods.js";
 import { explain } from "./sentences.js";
 
-const TIMEOUT_MS = 60_000;
+export const TIMEOUT_MS = 60_000;
 export const NEEDS_LOGIN = /user name is empty|invalid auth token|revision of auth store is old/;
 const NAMED_CERTIFICATE = /^CommonName of client/;
 /** Without the user and password that the address may hold, which `fetch` refuses. */
@@ -10,10 +10,12 @@ const BASE = new URL("..", location.origin + location.pathname);
 
 /** An error response, as opposed to a failed connection. */
 export class Refusal extends Error {
-  /** @param {string} reason The server's words. @param {number} status */
-  constructor(reason, status = 500) {
+  /** @param {string} message The server's words. @param {number} status */
+  constructor(message, status = 500) {
+    const reason = message.replace(/^(rpc error: code = \w+ desc = )?(etcdserver: )?/, "");
     super(explain(reason));
     this.reason = reason;
+    this.status = status;
     /** Whether the request is known to have had no effect. After a timeout it may still commit. */
     this.definite = status < 500 && status !== 408 && status !== 499;
   }
@@ -29,10 +31,14 @@ export const session = {
   readOnly: new URLSearchParams(location.search).has("readonly"),
   /** Asks the user for credentials. @type {(reason?: string) => Promise<void>} */
   logIn: async () => {},
-  /** Called when the user is another one. */
+  /** Called when the user is another one. @type {(before: string) => void} */
   changed: () => {},
   /** The login that all refused requests wait for. @type {Promise<void> | undefined} */
   pending: undefined,
+  /** What pages keep between visits. It is dropped when the user changes. @type {Map<string, unknown>} */
+  kept: new Map(),
+  /** Whether a request may have failed in an outage, and has not been retried since. */
+  interrupted: false,
 };
 
 /** @param {unknown} error @param {RegExp} reason */
@@ -40,6 +46,9 @@ export const isRefusal = (error, reason) => error instanceof Refusal && reason.t
 
 /** @param {unknown} error */
 export const hadNoEffect = (error) => error instanceof Refusal && error.definite;
+
+/** Whether one user has taken the place of another. @param {string} before */
+export const isAnotherUser = (before) => Boolean(before && session.user) && before !== session.user;
 
 /** @param {string} [reason] */
 export const requireLogin = (reason) =>
@@ -61,6 +70,7 @@ export async function request(path, options = {}) {
   const headers = { ...options.headers, "oxetcd-console": "1" };
   const response = await fetch(BASE + path, { ...options, headers, signal, cache: "no-store" }).catch(
     (cause) => {
+      session.interrupted ||= !options.signal?.aborted;
       throw new Error(
         signal.aborted ? "The member did not answer in time." : "No connection to the member.",
         { cause },
@@ -68,10 +78,11 @@ export async function request(path, options = {}) {
     },
   );
   if (response.ok) return response;
+  session.interrupted ||= response.status >= 502;
   const text = (await response.text().catch(() => "")).trim();
   const plain = response.headers.get("content-type")?.startsWith("text/plain") && response.status < 500;
   const reason = messageIn(text) || (plain && text.slice(0, 500)) || `HTTP ${response.status}`;
-  throw new Refusal(String(reason).replace("etcdserver: ", ""), response.status);
+  throw new Refusal(String(reason), response.status);
 }
 
 /** @param {keyof typeof METHODS} path @param {string} body @param {boolean} viaGrpc @param {AbortSignal} [signal] */
@@ -97,7 +108,7 @@ export const acceptsCertificate = () =>
   );
 
 /**
- * Repeats a request after a login, so an expired token loses no edit.
+ * Repeats a request after a login, so an expired token loses no edit. One user's request is never sent for another.
  * @param {keyof typeof METHODS} path @param {object[]} messages @param {AbortSignal} [signal]
  */
 async function post(path, messages, signal) {
@@ -105,16 +116,19 @@ async function post(path, messages, signal) {
     throw new Refusal("The console is in read-only mode.", 403);
   const body = messages.map((message) => JSON.stringify(message)).join("\n");
   for (;;) {
-    const { token, viaGrpc } = session;
+    const { user, token, viaGrpc } = session;
     try {
       return await send(path, body, viaGrpc, signal);
     } catch (error) {
       if (!viaGrpc && isRefusal(error, NAMED_CERTIFICATE) && (await acceptsCertificate())) {
         if (session.viaGrpc) continue;
         Object.assign(session, { viaGrpc: true, user: session.certificate });
-        session.changed();
+        session.changed(user);
       } else if (!isRefusal(error, NEEDS_LOGIN)) throw error;
       else await (token === session.token ? requireLogin() : session.pending);
+      // The status belongs to the frame, which all users share.
+      if (isAnotherUser(user) && path !== "maintenance/status")
+        throw new Refusal("Another user has logged in.", 403);
     }
   }
 }
@@ -148,7 +162,7 @@ export async function* stream(path, messages, signal) {
     for (const line of lines) {
       signal.throwIfAborted();
       const { result, error } = JSON.parse(line);
-      if (error) throw new Refusal(error.message.replace("etcdserver: ", ""));
+      if (error) throw new Refusal(error.message);
       yield result;
     }
   }

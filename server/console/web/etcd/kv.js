@@ -9,8 +9,12 @@ const SCAN_BYTES = 2 << 20;
 export const reads = {
   /** Whether the member answers from its own data, because it has no leader or is a learner. */
   local: false,
+  /** Whether it is a learner. */
+  learner: false,
   /** Whether the page shows such an answer. */
   stale: false,
+  /** The member's revision in its latest status. */
+  revision: 0,
 };
 
 /** @param {Wire.KeyValue} kv @returns {Entry} */
@@ -65,21 +69,34 @@ export const bytesOf = ({ key, value }) => key.length + value.length;
 /** @param {Bytes} key */
 export const get = async (key, revision = 0) => (await range(keySpan(key), { revision })).entries.at(0);
 
-/** @param {Bytes} key @param {Bytes} value @param {string} lease */
-export const put = (key, value, lease) => ({ request_put: { key: btoa(key), value: btoa(value), lease } });
+/** A put, or without a value a deletion. @typedef {{key: Bytes, value?: Bytes, lease?: string}} Write */
 
-/** @param {Bytes} key */
-export const remove = (key) => ({ request_delete_range: { key: btoa(key) } });
+/** @param {Bytes} key @param {Bytes} value @param {string} lease @returns {Write} */
+export const put = (key, value, lease) => ({ key, value, lease });
+
+/** @param {Bytes} key @returns {Write} */
+export const remove = (key) => ({ key });
 
 /**
- * Applies `operations` if every key was last modified at the expected revision; 0 expects no key.
- * @param {{key: Bytes, modified: number}[]} expected @param {object[]} operations
+ * Applies `writes` if every key was last modified at the expected revision; 0 expects no key.
+ *
+ * It also succeeds if the keys are already as `writes` would leave them. After a lost response the user, the browser
+ * or a proxy sends the request again, and that must not look like a conflict with another client.
+ * @param {{key: Bytes, modified: number}[]} expected @param {Write[]} writes
  */
-export async function commit(expected, operations) {
-  const compare = expected.map(({ key, modified }) => ({
-    key: btoa(key),
-    target: "MOD",
-    mod_revision: modified,
-  }));
-  return (await call("kv/txn", { compare, success: operations })).succeeded ?? false;
+export async function commit(expected, writes) {
+  const { succeeded, responses = [] } = await call("kv/txn", {
+    compare: expected.map(({ key, modified }) => ({ key: btoa(key), target: "MOD", mod_revision: modified })),
+    success: writes.map(({ key, value, lease }) =>
+      value === undefined
+        ? { request_delete_range: { key: btoa(key) } }
+        : { request_put: { key: btoa(key), value: btoa(value), lease } },
+    ),
+    failure: writes.map(({ key }) => ({ request_range: { key: btoa(key) } })),
+  });
+  if (succeeded) return true;
+  return writes.every(({ value, lease }, at) => {
+    const stored = responses[at].response_range?.kvs?.map(entryOf)[0];
+    return stored?.value === value && stored?.lease === lease;
+  });
 }

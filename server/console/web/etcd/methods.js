@@ -7,6 +7,7 @@ export const METHODS = {
   watch: "Watch/Watch",
   "lease/grant": "Lease/LeaseGrant",
   "lease/revoke": "Lease/LeaseRevoke",
+  "lease/keepalive": "Lease/LeaseKeepAlive",
   "lease/timetolive": "Lease/LeaseTimeToLive",
   "lease/leases": "Lease/LeaseLeases",
   "cluster/member/list": "Cluster/MemberList",

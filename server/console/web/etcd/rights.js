@@ -30,10 +30,14 @@ export async function grantsOfRole(role) {
 export const grantsOfUser = async (name) =>
   (await Promise.all((await rolesOf(name)).map(grantsOfRole))).flat();
 
-/** Roles are read through the log, so without a quorum the last known rights stay. */
+/**
+ * Resolves to whether the rights have changed.
+ * Roles are read through the log, so without a quorum the last known rights stay.
+ */
 export async function loadRights() {
   const { user } = session;
-  if (!user || reads.local) return;
+  const before = JSON.stringify(rights);
+  if (!user || reads.local) return false;
   try {
     const grants = await grantsOfUser(user);
     const spans = (right = "") => disjoint(grants.filter(({ type }) => type.includes(right)));
@@ -45,10 +49,16 @@ export async function loadRights() {
       await requireLogin(`Your certificate names ${user}, who is not a user of this cluster.`);
     } else if (!isRefusal(error, NO_QUORUM)) throw error;
   }
+  return JSON.stringify(rights) !== before;
 }
 
 /** The readable keys with a prefix. @param {Bytes} prefix */
 export const readableSpans = (prefix = "") => clip(session.user ? rights.readable : ALL, prefixSpan(prefix));
+
+export const FORBIDDEN_PREFIX = "You may not read any key with this prefix.";
+
+/** Whether the user may read every key with a prefix. @param {Bytes} prefix */
+export const mayReadAll = (prefix = "") => covers(readableSpans(prefix), prefixSpan(prefix));
 
 export const isRoot = () => !session.user || rights.root;
 export const mayAdminister = () => !session.readOnly && isRoot();

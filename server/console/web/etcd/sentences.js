@@ -1,6 +1,9 @@
 // The errors of members and proxies, and alarms, as sentences that say what to do.
 import { hexId } from "../text/units.js";
 
+const FREE_SPACE =
+  "Delete keys that you do not need. Then, on the Cluster page, save a Snapshot, click Compact, and Disarm the alarm.";
+
 /** @type {[RegExp, string][]} */
 const SENTENCES = [
   [/^HTTP 40[17]/, "The proxy in front of the member wants a login. Reload the page."],
@@ -19,11 +22,30 @@ const SENTENCES = [
     /^request timed out/,
     "The cluster did not answer in time, and may have no quorum. A write may still apply.",
   ],
-  [/database space exceeded/, "The database is full. Free space as etcdctl doctor says."],
+  [/database space exceeded/, `The database is full. ${FREE_SPACE}`],
   [/required revision has been compacted/, "That revision has been compacted."],
   [/required revision is a future/, "That revision does not exist yet."],
   [/requested lease not found/, "The lease has ended."],
-  [/request is too large/, "The request is too large for the member's --max-request-bytes."],
+  [/too large lease TTL/, "That lifetime is too long for a lease."],
+  [
+    /request is too large|message larger than max/,
+    "The request is too large for the member's --max-request-bytes.",
+  ],
+  [
+    /not supported for learner/,
+    "This member is a learner, which cannot do this. Open the console of a voting member.",
+  ],
+  [/^not leader/, "This member is no longer the leader."],
+  [/permission denied/, "Your roles do not permit this."],
+  [/^authentication failed/, "The user name or the password is wrong."],
+  [
+    /invalid auth management/,
+    "While authentication is enabled, the user root and the role root must exist, and root must keep that role.",
+  ],
+  [/^root user does not/, "First add a user named root, and grant it the role root."],
+  [/^(user|role) name already exists/, "That name is taken."],
+  [/^user name not found/, "That user does not exist."],
+  [/^role name not found/, "That role does not exist."],
 ];
 
 /** @param {string} reason */
@@ -34,8 +56,7 @@ export function explain(reason) {
 
 /** @type {Record<string, string>} */
 const ALARMS = {
-  NOSPACE:
-    "is out of space (NOSPACE), so the cluster refuses puts. Free space as etcdctl doctor says, then disarm the alarm.",
+  NOSPACE: `is out of space (NOSPACE), so the cluster refuses puts. ${FREE_SPACE}`,
   CORRUPT:
     "has data that differs from the others' (CORRUPT), so the cluster refuses writes. " +
     "Run etcdctl doctor before you replace a member, because the majority can be the wrong side.",

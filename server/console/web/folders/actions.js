@@ -1,38 +1,33 @@
-// Export, import, copy, rename, restore and delete of the keys with a prefix. Each shows a preview first.
+// Export, import, copy, rename, delete and undelete of the keys with a prefix. Each shows a preview first.
 import { call, hadNoEffect } from "../etcd/gateway.js";
 import { bytesOf, count, reads, scan } from "../etcd/kv.js";
 import { timesLeft } from "../etcd/leases.js";
-import { readableSpans } from "../etcd/rights.js";
-import { covers, prefixSpan, toWire } from "../etcd/spans.js";
+import { mayReadAll, readableSpans } from "../etcd/rights.js";
+import { prefixSpan, toWire } from "../etcd/spans.js";
 import { nameField } from "../keys/editor.js";
 import { summary } from "../keys/kubernetes.js";
-import { brief, escaped } from "../text/bytes.js";
-import { keys, number, size } from "../text/units.js";
+import { brief, escaped, textOf } from "../text/bytes.js";
+import { keys, number } from "../text/units.js";
 import { ask, choice, field, input } from "../ui/dialog.js";
 import { code, div, download, facts, fill, messageOf, note, toast } from "../ui/dom.js";
 import { firstLine, keyLine, lastLine } from "./file.js";
+import { MAX_BYTES, MAX_KEYS, TOO_MUCH, differences } from "./plan.js";
 import { SHOWN_KEYS, previewOfWrites, previewed, sample } from "./preview.js";
 import { readFile } from "./reader.js";
-
-/** A preview holds all keys and values in the page's memory. */
-const MAX_KEYS = 100_000;
-const MAX_BYTES = 128 << 20;
-const TOO_MUCH = `The console writes up to ${keys(MAX_KEYS)} and ${size(MAX_BYTES)} at once. Use etcdctl export and import.`;
 
 /** What happened, and the folder to show next. Nothing happened without a report. @typedef {{report: string, done?: boolean, prefix?: Bytes}} Result */
 
 /** @param {Bytes} prefix */
-const nameOf = (prefix) => (prefix ? brief(prefix, 80) : "all keys");
+export const nameOf = (prefix) => (prefix ? brief(prefix, 80) : "all keys");
 
-/** @param {Span[]} spans @param {number} at 0 is now. @param {AbortSignal} signal @param {Set<Bytes>} [only] */
-async function readAll(spans, at, signal, only) {
+/** @param {Span[]} spans @param {number} at 0 is now. @param {AbortSignal} signal */
+async function readAll(spans, at, signal) {
   const { keys: total, revision } = await count(spans, at);
-  if ((only?.size ?? total) > MAX_KEYS) throw new Error(TOO_MUCH);
+  if (total > MAX_KEYS) throw new Error(TOO_MUCH);
   const all = [];
   let bytes = 0;
-  for await (const page of scan(spans, revision)) {
+  for await (const entries of scan(spans, revision)) {
     signal.throwIfAborted();
-    const entries = only ? page.filter(({ key }) => only.has(key)) : page;
     bytes = entries.reduce((sum, entry) => sum + bytesOf(entry), bytes);
     if (bytes > MAX_BYTES) throw new Error(TOO_MUCH);
     all.push(...entries);
@@ -56,13 +51,20 @@ async function overview(spans, at) {
   return { total, revision, content };
 }
 
+/** @param {Bytes} prefix */
+function fileNameOf(prefix) {
+  const words = (textOf(prefix) ?? escaped(prefix)).match(/[\p{L}\p{M}\p{N}_]+/gu);
+  // File systems allow 255 bytes.
+  return words ? [...words.join("-")].slice(0, 50).join("") : prefix ? "folder" : "all";
+}
+
 /** @param {Bytes} prefix @param {number} at 0 is now. */
 export function exportFolder(prefix, at) {
   return previewed({ title: `Export ${nameOf(prefix)}`, verb: "Export" }, async () => {
     const spans = readableSpans(prefix);
     const { total, revision, content } = await overview(spans, at);
     const remarks = [
-      !covers(spans, prefixSpan(prefix)) && div("banner", "The file gets only the keys that you may read."),
+      !mayReadAll(prefix) && div("banner", "The file gets only the keys that you may read."),
       reads.local && div("banner", "This is the member's own data, which may be stale. Leases get no TTL."),
       note("The file holds the values unencrypted, Secrets included. etcdctl import reads it too."),
     ];
@@ -76,13 +78,18 @@ export function exportFolder(prefix, at) {
         parts.push(new Blob([entries.map((entry) => keyLine(entry, times?.get(entry.lease))).join("")]));
         progress(`${number((done += entries.length))} of ${keys(total)} read…`);
       }
-      const name = prefix.match(/\w+/g)?.join("-").slice(0, 80) ?? "all";
-      download(`${name}-${revision}.jsonl`, [...parts, lastLine(done)]);
+      download(`${fileNameOf(prefix)}-${revision}.jsonl`, [...parts, lastLine(done)]);
       toast(`Exported ${keys(done)} as of revision ${number(revision)}.`);
       return "";
     };
     return { content: [content, remarks], run };
   });
+}
+
+/** A new name for a folder, with the separator that the old one ends in. @param {Bytes} name @param {Bytes} old */
+function asFolder(name, old) {
+  const endsInWord = /[\da-z\x80-\xff]$/i;
+  return endsInWord.test(name) && !endsInWord.test(old) ? name + old.slice(-1) : name;
 }
 
 /** @param {Incoming[]} records @param {Bytes} from @param {Bytes} to */
@@ -139,7 +146,7 @@ export async function importFolder(prefix) {
   ];
   const chosen = await ask({ title: "Import keys", verb: "Preview" }, body, async () => {
     const contents = await (reading ?? read());
-    records = withPrefix(contents.records, from.read(), to.read());
+    records = withPrefix(contents.records, from.read(), asFolder(to.read(), from.read()));
     Object.assign(words, { moved: from.read() !== to.read(), remark: contents.remark });
   });
   if (!chosen) return { report: "" };
@@ -156,11 +163,12 @@ export async function copyFolder(prefix, at, verb) {
     { title: `${verb} ${nameOf(prefix)}`, verb: "Preview" },
     name.element,
     async () => {
-      if (name.read() === prefix) throw new Error("The new prefix is the same as the old one.");
+      if (asFolder(name.read(), prefix) === prefix)
+        throw new Error("The new prefix is the same as the old one.");
     },
   );
   if (!chosen) return { report: "" };
-  const [target, spans] = [name.read(), readableSpans(prefix)];
+  const [target, spans] = [asFolder(name.read(), prefix), readableSpans(prefix)];
   const title = `${verb} ${nameOf(prefix)} to ${nameOf(target)}`;
   const { done, report } = await previewed({ title, verb }, async (signal) => {
     const entries = await readAll(spans, at, signal);
@@ -173,7 +181,7 @@ export async function copyFolder(prefix, at, verb) {
       throw new Error(
         "Keys would be renamed into the folder that they leave. Use another prefix in between.",
       );
-    const remark = covers(spans, prefixSpan(prefix)) ? "" : "Only the keys that you may read are copied.";
+    const remark = mayReadAll(prefix) ? "" : "Only the keys that you may read are copied.";
     return previewOfWrites(records, signal, { past: rename ? "Renamed" : "Copied", moved: true, remark });
   });
   const left = done && rename ? (await count(spans, 0).catch(() => undefined))?.keys : 0;
@@ -184,13 +192,14 @@ export async function copyFolder(prefix, at, verb) {
   };
 }
 
-/** Writes keys back as they were, and leaves newer keys alone. @param {Span[]} spans @param {number} revision @param {Set<Bytes>} [only] */
-export function restoreKeys(spans, revision, only) {
-  return previewed(
-    { title: `Restore the keys of revision ${number(revision)}`, verb: "Restore" },
-    async (signal) =>
-      previewOfWrites(await readAll(spans, revision, signal, only), signal, { past: "Restored" }),
-  );
+/** Writes back the keys that one revision has deleted, and leaves all others alone. @param {Span[]} spans @param {number} revision */
+export function undelete(spans, revision) {
+  const title = `Restore the keys that revision ${number(revision)} deleted`;
+  return previewed({ title, verb: "Restore" }, async (signal) => {
+    const changes = await differences(spans, revision - 1, revision, signal);
+    const records = changes.flatMap(({ before, after }) => (before && !after ? [before] : []));
+    return previewOfWrites(records, signal, { past: "Restored" });
+  });
 }
 
 /** One transaction, which fails if any key was added or changed after the preview. @param {Bytes} prefix */

@@ -2,18 +2,26 @@
 //
 // Each put requires the revision that the preview saw, and a rename removes a key in the transaction that puts it.
 // So no concurrent write is lost, and an interruption leaves every key either done or untouched.
-import { inBatches } from "../etcd/batches.js";
+import { fitsOneBatch, inBatches } from "../etcd/batches.js";
 import { call, hadNoEffect } from "../etcd/gateway.js";
-import { bytesOf, commit, entryOf, put, remove } from "../etcd/kv.js";
+import { bytesOf, commit, entryOf, put, remove, scan } from "../etcd/kv.js";
 import { NO_LEASE, grant, release, timesLeft } from "../etcd/leases.js";
 import { mayWrite } from "../etcd/rights.js";
 import { keySpan } from "../etcd/spans.js";
 import { brief } from "../text/bytes.js";
-import { keys, number } from "../text/units.js";
+import { keys, number, size } from "../text/units.js";
 import { messageOf } from "../ui/dom.js";
 
-/** @typedef {Incoming & {stored?: Entry, state: "new" | "different" | "unchanged", ended: boolean}} Step `ended`: its lease does not exist. */
-/** @typedef {{replace: boolean, ended: "renew" | "skip" | "drop"}} Choices */
+/** A preview holds all keys and values in the page's memory. */
+export const MAX_KEYS = 100_000;
+export const MAX_BYTES = 128 << 20;
+export const TOO_MUCH = `The console writes up to ${keys(MAX_KEYS)} and ${size(MAX_BYTES)} at once. Use etcdctl.`;
+
+/**
+ * A `surplus` key is stored, and is to be deleted. `ended` means that the key's lease does not exist.
+ * @typedef {Incoming & {stored?: Entry, state: "new" | "different" | "unchanged" | "surplus", ended: boolean}} Step
+ */
+/** @typedef {{replace: boolean, ended: "renew" | "skip" | "drop", atomic?: boolean}} Choices */
 
 /**
  * Any lease will do for another, since an owner may move its key to a new one; but not in a rename, which removes the original.
@@ -22,10 +30,45 @@ import { messageOf } from "../ui/dom.js";
 const hasLeaseOf = (stored, { lease, source }) =>
   source ? stored.lease === lease : (stored.lease === NO_LEASE) === (lease === NO_LEASE);
 
-/** @param {Incoming[]} records @param {AbortSignal} signal @returns {Promise<Step[]>} */
-export async function plan(records, signal) {
+/** @param {Span[]} spans @param {number} revision @param {AbortSignal} signal @returns {AsyncGenerator<Entry, undefined>} */
+async function* entriesAt(spans, revision, signal) {
+  for await (const entries of scan(spans, revision)) {
+    signal.throwIfAborted();
+    yield* entries;
+  }
+}
+
+/**
+ * The keys whose value or lease differs between two revisions. Only these are kept in memory.
+ * @param {Span[]} spans @param {number} earlier @param {number} later @param {AbortSignal} signal
+ */
+export async function differences(spans, earlier, later, signal) {
+  const [olds, news] = [entriesAt(spans, earlier, signal), entriesAt(spans, later, signal)];
+  /** @type {{key: Bytes, before?: Entry, after?: Entry}[]} */
+  const found = [];
+  let [old, now, bytes] = [(await olds.next()).value, (await news.next()).value, 0];
+  for (let next; (next = old && (!now || old.key <= now.key) ? old : now);) {
+    const { key } = next;
+    const [before, after] = [old, now].map((entry) => (entry?.key === key ? entry : undefined));
+    if (before?.value !== after?.value || before?.lease !== after?.lease) {
+      bytes += key.length + (before?.value.length ?? 0) + (after?.value.length ?? 0);
+      if (found.push({ key, before, after }) > MAX_KEYS || bytes > MAX_BYTES) throw new Error(TOO_MUCH);
+    }
+    if (before) old = (await olds.next()).value;
+    if (after) now = (await news.next()).value;
+  }
+  return found;
+}
+
+/** @param {{key: Bytes}[]} records */
+export function requireWritable(records) {
   const forbidden = records.find(({ key }) => !mayWrite(keySpan(key)));
   if (forbidden) throw new Error(`You may not write ${brief(forbidden.key)}.`);
+}
+
+/** @param {Incoming[]} records @param {AbortSignal} signal @returns {Promise<Step[]>} */
+export async function plan(records, signal) {
+  requireWritable(records);
   const times = await timesLeft(records, signal);
   /** @type {Step[]} */
   const steps = [];
@@ -74,11 +117,25 @@ function commitBatch(batch, leases) {
     ...(source ? [source] : []),
   ]);
   const operations = batch.flatMap(({ key, value, state, source }, at) => [
-    ...(state === "unchanged" ? [] : [put(key, value, leases[at])]),
+    ...(state === "unchanged" ? [] : [state === "surplus" ? remove(key) : put(key, value, leases[at])]),
     ...(source ? [remove(source.key)] : []),
   ]);
   return commit(expected, operations);
 }
+
+/** @param {Step[]} steps */
+const costOf = (steps) => ({
+  operations: steps[0]?.source ? 2 : 1,
+  // A key is also named in its comparison and in the read after a conflict, and so is the key that a rename removes.
+  bytes: (/** @type {Step} */ step) =>
+    bytesOf(step) + 2 * step.key.length + 3 * (step.source?.key.length ?? 0),
+});
+
+/** Whether the steps fit into one transaction under the default limits. @param {Step[]} steps */
+export const fitsOneTransaction = (steps) => fitsOneBatch(steps, costOf(steps));
+
+/** The member or a proxy has lower limits, and refuses a transaction that was promised to be atomic. */
+export class NotAtomic extends Error {}
 
 /**
  * Resolves to the number of keys done. An error says how far it got.
@@ -93,13 +150,11 @@ export async function apply(all, choices, progress, signal) {
   steps.unshift(...steps.splice(largest, 1));
   const renewals = new Renewals();
   let [done, inDoubt] = [0, 0];
-  const cost = {
-    operations: steps[0]?.source ? 2 : 1,
-    bytes: (/** @type {Step} */ step) => bytesOf(step) + 3 * step.key.length,
-  };
   try {
-    await inBatches(steps, cost, async (batch) => {
+    await inBatches(steps, costOf(steps), async (batch) => {
       signal.throwIfAborted();
+      if (choices.atomic && batch.length < steps.length)
+        throw new NotAtomic("This is too large for one transaction here. Nothing was written.");
       const leases = [];
       for (const step of batch) leases.push(await renewals.leaseOf(step, choices));
       const applied = await commitBatch(batch, leases).catch((error) => {
@@ -112,6 +167,7 @@ export async function apply(all, choices, progress, signal) {
     });
     return done;
   } catch (cause) {
+    if (cause instanceof NotAtomic) throw cause;
     if (!inDoubt) await Promise.all([...renewals.unused].map(release));
     const doubt = inDoubt ? ` The next ${keys(inDoubt)} may or may not be done.` : "";
     const where = `Stopped before ${brief(steps[done].key)}, with ${number(done)} of ${keys(steps.length)} done.`;

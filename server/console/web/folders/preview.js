@@ -25,7 +25,7 @@ import { apply, isSkipped, plan } from "./plan.js";
 /** @import {Choices, Step} from "./plan.js" */
 
 export const SHOWN_KEYS = 50;
-const TONES = { different: "warn", new: "good", unchanged: "" };
+export const TONES = { different: "warn", new: "good", unchanged: "", surplus: "bad" };
 /** @type {Record<string, Choices["ended"]>} */
 const ENDED = {
   "Grant their leases again": "renew",
@@ -33,7 +33,12 @@ const ENDED = {
   "Write them without a lease": "drop",
 };
 
-/** @typedef {{content: Child, run: (progress: (text: string) => void, signal: AbortSignal) => Promise<string>}} Preview */
+/**
+ * @typedef {object} Preview
+ * @property {Child} content
+ * @property {(progress: (text: string) => void, signal: AbortSignal) => Promise<string>} run
+ * @property {Question} [question] Asked once before it runs.
+ */
 
 /**
  * Runs only a preview that is on the screen. After a failure the next click prepares a new one.
@@ -62,6 +67,9 @@ export async function previewed(options, prepare) {
           preview ? options.verb : "Preview again",
         );
       }
+      const { question } = shown;
+      shown.question = undefined;
+      if (question) throw question;
       preview = undefined;
       try {
         report = await shown.run((text) => fill(progress, text), signal);
@@ -83,7 +91,8 @@ export const sample = (headings, rows, total) => [
 ];
 
 /** @param {Step} step */
-function valueCell({ value, stored, state }) {
+export function valueCell({ value, stored, state }) {
+  if (state === "surplus") return code(summary(stored?.value ?? "", 60));
   if (state !== "different" || !stored) return code(summary(value, 60));
   if (stored.value === value) return note("Only the lease differs.");
   return details("Differences", () => compare(["Stored", stored.value], ["New", value]));

@@ -84,8 +84,8 @@ class Tally {
   }
 }
 
-/** @param {Bytes} prefix @param {Bytes} separator @param {number} at 0 is now. @param {AbortSignal} signal */
-export async function sizes(prefix, separator, at, signal) {
+/** @param {Bytes} prefix @param {Bytes} separator @param {number} at 0 is now. @param {AbortSignal} signal @param {() => void} retry */
+export async function sizes(prefix, separator, at, signal, retry) {
   const spans = readableSpans(prefix);
   const { keys: total, revision } = await count(spans, at);
   const [element, tally, pages] = [
@@ -125,7 +125,7 @@ export async function sizes(prefix, separator, at, signal) {
       }
       draw(false);
     } catch (error) {
-      draw([note(measured()), problem(error)]);
+      draw([note(measured()), problem(error, retry)]);
     }
   };
   measure(false);

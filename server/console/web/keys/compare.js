@@ -8,10 +8,23 @@ import { decode, isKubernetes } from "./kubernetes.js";
 const CONTEXT_LINES = 3;
 const MAX_ROWS = 200;
 
-/** Long lines are cut into pieces, so that a row is cheap to lay out. @param {string} text */
+/** Long lines are cut into pieces, so that a row is cheap to lay out. Cuts at commas keep the pieces of both sides in step. @param {string} text */
 function linesOf(text) {
-  const lines = (isJson(text) ? prettyJson(text) : text).split("\n");
-  return text ? lines.flatMap((line) => line.match(/.{1,200}/gsu) ?? [""]) : [];
+  const pieces = (line = "") => (line.length > 200 && line.match(/[^,]{0,199},|[^,]{1,200}/gu)) || [line];
+  return text ? text.split("\n").flatMap(pieces) : [];
+}
+
+/** JSON is indented only if both sides can be, because otherwise every line would differ. @param {string[]} texts */
+function alignTexts(...texts) {
+  const indented = texts.every((text) => !text || isJson(text));
+  const [a, b] = texts.map((text) => linesOf(indented ? prettyJson(text) : text));
+  return align(a, b);
+}
+
+/** Whether two lines differ only in what cannot be seen, such as a carriage return. @param {string} [a] @param {string} [b] */
+function lookAlike(a, b) {
+  const look = (line = "") => line.replace(/\p{C}/gu, "").trimEnd();
+  return a !== undefined && b !== undefined && a !== b && look(a) === look(b);
 }
 
 /** @param {[string, Bytes]} left A title and a value. @param {[string, Bytes]} right */
@@ -43,11 +56,14 @@ function table([leftTitle, left], [rightTitle, right], whenEqual = "The values a
   const binary = a === undefined || b === undefined;
   const pairs = binary
     ? align(left.match(/.{1,16}/gs) ?? [], right.match(/.{1,16}/gs) ?? [])
-    : align(linesOf(a), linesOf(b));
+    : alignTexts(a, b);
   const differs = pairs.map(([a, b]) => a !== b);
-  /** @param {"del" | "ins" | "span"} tag @param {string} [line] */
-  const cell = (tag, line) =>
-    line === undefined ? h("span", {}) : h(tag, {}, (binary ? escaped(line) : line) || " ");
+  /** @param {"del" | "ins" | "span"} tag @param {string} [line] @param {string} [other] */
+  const cell = (tag, line, other) => {
+    if (line === undefined) return h("span", {});
+    if (binary) return h(tag, {}, escaped(line));
+    return h(tag, {}, (lookAlike(line, other) ? escaped(encode(line)) : line) || " ");
+  };
   const rows = [];
   let next = 0;
   for (const [at, [before, after]] of pairs.entries()) {
@@ -57,9 +73,14 @@ function table([leftTitle, left], [rightTitle, right], whenEqual = "The values a
       break;
     }
     if (at > next) rows.push(div("gap", "⋯"));
-    rows.push([cell(differs[at] ? "del" : "span", before), cell(differs[at] ? "ins" : "span", after)]);
+    rows.push([
+      cell(differs[at] ? "del" : "span", before, after),
+      cell(differs[at] ? "ins" : "span", after, before),
+    ]);
     next = at + 1;
   }
+  if (!binary && pairs.some(([a, b]) => lookAlike(a, b) && a?.endsWith("\r") !== b?.endsWith("\r")))
+    rows.push(div("gap", "The line ends differ: \\x0d is the CR of CR LF."));
   if (rows.length === 0) rows.push(div("gap", left === right ? whenEqual : "Only white space differs."));
   return div("card diff", h("b", {}, leftTitle), h("b", {}, rightTitle), rows);
 }

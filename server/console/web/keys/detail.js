@@ -22,7 +22,7 @@ import {
   tabs,
 } from "../ui/dom.js";
 import { copy, destroy, edit, restore } from "./edit.js";
-import { historyOf } from "./history.js";
+import { History } from "./history.js";
 import { valueView } from "./value.js";
 
 const REDRAW_MS = 250;
@@ -31,12 +31,13 @@ const REDRAW_MS = 250;
 export function keyDetail(key, page, signal) {
   const actions = div("row");
   const body = loading(async () => {
-    const { entries, revision } = await range(keySpan(key), { revision: page.revision });
+    const { entries, revision: now } = await range(keySpan(key), { revision: page.revision });
+    const revision = page.revision || now;
     let entry = entries.at(0);
     /** Outlives a deletion, so the history can still be shown. */
     let lastSeen = entry;
     let [tab, news, stale] = ["Value", "", true];
-    const drawn = successive(signal);
+    const [drawn, opened] = [successive(signal), successive(signal)];
     const position = { format: "", page: 0 };
     const [summary, content, state, update] = [
       div(""),
@@ -49,7 +50,9 @@ export function keyDetail(key, page, signal) {
     const showTab = (name = tab) => {
       [tab, shown] = [name, lastSeen];
       fill(update, news && badge(news, "warn"));
-      if (tab === "History" && lastSeen) fill(content, historyOf(lastSeen, page));
+      const history = new History(key, page, opened());
+      if (tab === "History")
+        fill(content, lastSeen ? history.from(lastSeen) : history.deletedBefore(revision + 1));
       else
         fill(
           content,
@@ -71,7 +74,8 @@ export function keyDetail(key, page, signal) {
       else if (news)
         fill(update, badge(news, "warn"), shown !== lastSeen && button("Show it", () => showTab()));
     };
-    if (!page.revision) {
+    // A learner serves no watches.
+    if (!page.revision && !reads.learner) {
       new Watch([keySpan(key)], revision + 1, {
         changes(changes) {
           const last = changes[changes.length - 1];

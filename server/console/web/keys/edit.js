@@ -1,14 +1,15 @@
 // Dialogs that write keys. Each resolves to the key to show next, or to `undefined` if it was cancelled.
 import { hadNoEffect, isRefusal } from "../etcd/gateway.js";
 import { commit, get, put, remove } from "../etcd/kv.js";
-import { NO_LEASE, grant, release, timeLeft } from "../etcd/leases.js";
+import { NO_LEASE, timeLeft } from "../etcd/leases.js";
 import { brief } from "../text/bytes.js";
 import { number, size } from "../text/units.js";
-import { Question, ask, field, input } from "../ui/dialog.js";
+import { Question, ask, field } from "../ui/dialog.js";
 import { code, div, fill, note } from "../ui/dom.js";
 import { compare } from "./compare.js";
 import { jsonError, nameField, valueEditor } from "./editor.js";
 import { isKubernetes } from "./kubernetes.js";
+import { LeaseFields } from "./lease.js";
 
 const CHANGED = "The key has changed since you read it. Nothing was written.";
 const LEASE_ENDED = "The key's lease has ended. Enter a lifetime, or 0 to keep the key for ever.";
@@ -21,20 +22,26 @@ export const BOUND_TO_NAME =
  */
 class GuardedWrite {
   element = div("");
-  lifetime = input("Lifetime in seconds", { type: "number", min: 0 });
-  lease = NO_LEASE;
+  lease = new LeaseFields();
+  /** The value of an attempt whose response was lost. @type {Bytes | undefined} */
+  #unconfirmed;
 
-  /** @param {Bytes} key @param {Entry} [seen] @param {string} [lease] That of a deleted key. */
-  constructor(key, seen, lease) {
-    this.key = key;
+  /** @param {Entry} [seen] @param {string} [lease] That of a deleted key. */
+  constructor(seen, lease) {
     this.see(seen, lease);
   }
 
   /** @param {Entry | undefined} seen */
-  see(seen, lease = this.lease) {
+  see(seen, lease = this.lease.current) {
     this.seen = seen;
-    this.lease = seen?.lease ?? lease;
-    this.lifetime.placeholder = this.lease === NO_LEASE ? "unlimited" : "keep the lease; 0 for unlimited";
+    this.lease.keep(seen?.lease ?? lease);
+  }
+
+  /** Begins again with a key that is expected to be new. */
+  forget() {
+    this.#unconfirmed = undefined;
+    this.see(undefined, NO_LEASE);
+    fill(this.element);
   }
 
   /** @param {Bytes} value */
@@ -43,31 +50,35 @@ class GuardedWrite {
     fill(this.element, compare([title, this.seen?.value ?? ""], ["Yours", value]));
   }
 
-  /** @param {Bytes} key @param {Bytes} value */
-  async save(key, value) {
-    if (key !== this.key) this.see(undefined, NO_LEASE);
-    this.key = key;
-    if (await this.#commit(value)) return;
-    const reason = this.seen ? CHANGED : "The key already exists.";
+  /** @param {Bytes} key @param {Bytes} value @param {Element} [name] The field of the key's name. @returns {Promise<void>} */
+  async save(key, value, name) {
+    if (await this.#commit(key, value)) return;
+    const [before, unconfirmed] = [this.seen, this.#unconfirmed];
+    this.#unconfirmed = undefined;
     this.see(await get(key));
+    // The only change is the user's own earlier attempt.
+    if (this.seen?.version === (before?.version ?? 0) + 1 && this.seen.value === unconfirmed)
+      return this.save(key, value, name);
     this.show(value);
-    throw new Question(reason, this.seen ? "Replace it" : "Create it again");
+    throw new Question(
+      before ? CHANGED : "The key already exists.",
+      this.seen ? "Replace it" : "Create it again",
+      name,
+    );
   }
 
-  /** @param {Bytes} value */
-  async #commit(value) {
-    const { key, seen, lifetime } = this;
-    const granted = Number(lifetime.value) > 0 && (await grant(Number(lifetime.value)));
-    const lease = granted || (lifetime.value === "" ? this.lease : NO_LEASE);
-    try {
-      const done = await commit([{ key, modified: seen?.modified ?? 0 }], [put(key, value, lease)]);
-      if (granted && !done) await release(granted);
-      return done;
-    } catch (error) {
-      // If the put may have applied, revoking would delete the key.
-      if (granted && hadNoEffect(error)) await release(granted);
+  /** @param {Bytes} key @param {Bytes} value */
+  async #commit(key, value) {
+    const { id, written, failed } = await this.lease.choose(key);
+    const expected = { key, modified: this.seen?.modified ?? 0 };
+    const done = await commit([expected], [put(key, value, id)]).catch(async (error) => {
+      // If the put may have applied, revoking its new lease would delete the key.
+      if (hadNoEffect(error)) await failed?.();
+      else this.#unconfirmed = value;
       throw isRefusal(error, /lease not found/) ? new Error(LEASE_ENDED) : error;
-    }
+    });
+    await (done ? written : failed)?.();
+    return done;
   }
 }
 
@@ -75,21 +86,18 @@ class GuardedWrite {
 export async function edit(entry, prefix = "") {
   const name = nameField("Key", entry?.key ?? prefix, { required: true, readonly: Boolean(entry) });
   const editor = valueEditor(entry?.value ?? "");
-  const write = new GuardedWrite(entry?.key ?? "", entry);
-  const body = [
-    name.element,
-    editor.element,
-    div("columns", field(write.lifetime), field(editor.file)),
-    write.element,
-  ];
+  const write = new GuardedWrite(entry);
+  const body = [name.element, editor.element, write.lease.element, field(editor.file), write.element];
+  // A conflict was about the old name.
+  name.element.addEventListener("input", () => write.forget());
   /** The invalid JSON that the user was warned of. @type {Bytes | undefined} */
   let warned;
   const save = async () => {
     const value = await editor.read();
     const error = value !== warned && jsonError(value, name.read(), entry?.value ?? "");
     warned = value;
-    if (error) throw new Question(`The value is not valid JSON: ${error}.`, "Save anyway", true);
-    await write.save(name.read(), value);
+    if (error) throw new Question(`The value is not valid JSON: ${error}.`, "Save anyway", editor.element);
+    await write.save(name.read(), value, name.element);
   };
   if (
     await ask({ title: entry ? "Edit key" : "New key", verb: "Save", wide: true, editor: true }, body, save)
@@ -99,12 +107,13 @@ export async function edit(entry, prefix = "") {
 
 /** @param {Entry} old @param {{lease: string}} latest The key's last known version, whose lease a deleted key gets back. */
 export async function restore({ key, value, modified, lease }, latest = { lease }) {
-  const write = new GuardedWrite(key, await get(key), latest.lease === NO_LEASE ? lease : latest.lease);
+  const write = new GuardedWrite(await get(key), latest.lease === NO_LEASE ? lease : latest.lease);
   write.show(value);
-  const leased = write.lease !== NO_LEASE;
-  const hint = leased ? ((await timeLeft(write.lease)) < 0 ? LEASE_ENDED : "The key keeps its lease.") : "";
+  const { current } = write.lease;
+  const hint =
+    current !== NO_LEASE && note((await timeLeft(current)) < 0 ? LEASE_ENDED : "The key keeps its lease.");
   const title = `Restore the value of revision ${number(modified)}?`;
-  const body = [write.element, div("columns", field(write.lifetime, hint))];
+  const body = [write.element, write.lease.element, hint];
   if (await ask({ title, verb: "Restore", wide: true }, body, () => write.save(key, value))) return key;
 }
 

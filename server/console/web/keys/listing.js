@@ -56,7 +56,14 @@ export function children(scope, prefix, hidden, from = clip(scope.spans, prefixS
     }
     // Counts of different spans cannot be subtracted.
     if (from.length > 1) items.forEach((item) => delete item.count);
-    return { items, next: spans.length > 0 ? children(scope, prefix, hidden, spans) : undefined };
+    if (spans.length === 0) return { items };
+    /** @param {Bytes} key */
+    const later = async (key) => {
+      const folder = folderOf(key, prefix, scope.separator);
+      const row = clip(spans, folder ? prefixSpan(folder) : keySpan(key));
+      return (await children(scope, prefix, hidden, row)()).items.at(0);
+    };
+    return { items, next: children(scope, prefix, hidden, spans), later };
   };
 }
 

@@ -26,7 +26,7 @@ export class Tree {
 
   /** Marks a key, and opens its folders at the next `show`. @param {Bytes} key */
   reveal(key) {
-    [this.#selected, this.#revealed] = [idOf({ key }), key.slice(0, REVEALED_BYTES)];
+    [this.#selected, this.#revealed] = [idOf({ key }), key];
     for (const [id, open] of this.#open) if (!open) this.#open.delete(id);
   }
 
@@ -58,6 +58,8 @@ export class Tree {
     const offer = (label, next, nextPage, tone = "") => {
       const row = h("div", { role: "treeitem", class: `more ${tone}`, tabindex: -1 }, label);
       row.onclick = async () => {
+        // The revealed row that follows may be on the next page.
+        row.nextSibling?.remove();
         [row.onclick, row.textContent] = [null, "Loading…"];
         if (id) this.#pages.set(id, nextPage);
         await this.#load(group, next, id, nextPage);
@@ -68,14 +70,24 @@ export class Tree {
       group.append(row);
     };
     try {
-      const { items, next, heading, note: label = "Show more…" } = await list();
+      const {
+        items,
+        next,
+        later,
+        heading,
+        note: label = "Show more…",
+        whenEmpty = "No keys.",
+      } = await list();
       if (heading && (next || items.length > 0)) group.append(note(heading));
       group.append(...(await Promise.all(items.map((item) => this.#node(item)))));
       if (next && page < (this.#pages.get(id) ?? 1)) await this.#load(group, next, id, page + 1);
-      else if (next) offer(label, next, page + 1);
-      else if (items.length === 0) group.append(note(page === 1 ? "No keys." : "No more keys."));
+      else if (next) {
+        const revealed = this.#revealed && (await later?.(this.#revealed));
+        offer(label, next, page + 1);
+        if (revealed) group.append(await this.#node(revealed));
+      } else if (items.length === 0) group.append(note(page === 1 ? whenEmpty : "No more keys."));
     } catch (error) {
-      offer(`${messageOf(error)} (retry)`, list, page, "bad");
+      offer(`${messageOf(error)} (retry)`, list, page, "bad retry");
     }
   }
 
@@ -115,7 +127,10 @@ export class Tree {
       };
       row.append(open);
     }
-    await expand(this.#open.get(id) ?? (!item.v2 && this.#revealed.startsWith(item.key)));
+    await expand(
+      this.#open.get(id) ??
+        (!item.v2 && item.key.length <= REVEALED_BYTES && this.#revealed.startsWith(item.key)),
+    );
     return node;
   }
 

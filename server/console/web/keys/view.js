@@ -1,11 +1,13 @@
 // The page of keys: search and tree beside the open key. Its state is in the URL, so it can be linked to.
 import { range } from "../etcd/kv.js";
-import { loadRights, mayWriteSome, readableSpans } from "../etcd/rights.js";
+import { FORBIDDEN_PREFIX, loadRights, mayReadAll, mayWriteSome, readableSpans } from "../etcd/rights.js";
+import { keySpan } from "../etcd/spans.js";
+import { timeOf } from "../etcd/timeline.js";
 import { pause, successive } from "../etcd/timing.js";
 import { escaped, unescaped } from "../text/bytes.js";
-import { number } from "../text/units.js";
+import { localTime, number } from "../text/units.js";
 import { choice, field, input } from "../ui/dialog.js";
-import { button, div, fill, h, loading, note } from "../ui/dom.js";
+import { button, div, fill, h, loading, messageOf, note } from "../ui/dom.js";
 import { keyDetail } from "./detail.js";
 import { edit } from "./edit.js";
 import { children, search } from "./listing.js";
@@ -14,6 +16,8 @@ import { v2Detail, v2Root } from "./v2.js";
 
 const TYPING_MS = 250;
 const RECOUNT_MS = 4000;
+/** Looking for new keys visits every key, so a larger store is searched less often. */
+const VISITED_KEYS = 100_000;
 
 /** @type {View} */
 export function keysView(params, signal, onAddress) {
@@ -38,6 +42,7 @@ class KeysPage {
   subject = { key: "" };
   revision = 0;
   listed = "";
+  tab = "";
 
   /** @param {AbortSignal} signal */
   constructor(signal) {
@@ -66,7 +71,7 @@ class KeysPage {
       field(this.separator),
       field(this.revisionInput),
       button("Overview", () => this.open({ key: "", folder: true })),
-      button("Refresh", () => loadRights().finally(() => this.list())),
+      button("Refresh", () => loadRights().finally(() => this.refresh())),
     );
     const side = h(
       "aside",
@@ -91,7 +96,8 @@ class KeysPage {
       folder: folder !== null,
       v2: params.has("v2"),
     };
-    this.revision = Number(params.get("revision")) || 0;
+    this.revision = Math.max(0, Math.trunc(Number(params.get("revision")))) || 0;
+    this.tab = "";
     const unlisted = !this.show();
     if (unlisted && !this.subject.v2) this.tree.reveal(this.subject.key);
     if (unlisted || before !== this.listingState()) this.list();
@@ -104,6 +110,7 @@ class KeysPage {
 
   /** Opens something, as a new entry of the browser's history. @param {Subject} subject */
   open(subject, revision = this.revision) {
+    if (subject.key !== this.subject.key) this.tab = "";
     [this.subject, this.revision] = [subject, revision];
     this.remember("pushState");
     this.show();
@@ -112,6 +119,12 @@ class KeysPage {
   /** @param {number} revision 0 is now. */
   travel(revision) {
     this.open(this.subject, revision);
+    this.list();
+  }
+
+  refresh() {
+    // An open key follows its changes by itself.
+    if (this.subject.folder || this.subject.v2) this.show();
     this.list();
   }
 
@@ -137,14 +150,16 @@ class KeysPage {
     const list = async () => {
       const scope = { spans: readableSpans(), separator: unescaped(this.separator.value), revision };
       if (!revision)
-        await onCountChange(scope.spans, signal, () =>
+        await onKeysChange(scope.spans, signal, () =>
           fill(this.outdated, "Keys were added or removed. Refresh to see them."),
         );
       const scan = search(scope, { text, values: mode === "Value", signal });
-      if (text && mode !== "Prefix") return scan();
+      const whenEmpty = whyEmpty(text, mode === "Prefix" ? text : "");
+      if (text && mode !== "Prefix") return { ...(await scan()), whenEmpty };
       const page = await children(scope, text, 0)();
-      if (!text || page.items.length > 0 || page.next) return page;
-      return { ...(await scan()), heading: "No key begins with this. Names that contain it:" };
+      if (!text || page.items.length > 0 || page.next) return { ...page, whenEmpty };
+      const none = `No key ${mayReadAll(text) ? "" : "that you may read "}begins with this.`;
+      return { ...(await scan()), whenEmpty, heading: `${none} Names that contain it:` };
     };
     fill(this.outdated);
     this.tree.show(list, text || revision ? undefined : v2Root());
@@ -156,13 +171,7 @@ class KeysPage {
     const { subject, revision } = this;
     const { key, folder, v2 } = subject;
     this.revisionInput.value = String(revision || "");
-    fill(
-      this.past,
-      revision > 0 && [
-        `The keys as they were at revision ${number(revision)}.`,
-        button("Back to now", () => this.travel(0)),
-      ],
-    );
+    fill(this.past, revision > 0 && [describePast(revision), button("Back to now", () => this.travel(0))]);
     const signal = this.opened();
     const separator = unescaped(this.separator.value);
     const openFolder = async () =>
@@ -193,18 +202,50 @@ class KeysPage {
   }
 }
 
+/** What an empty result means. @param {Bytes} text The search. @param {Bytes} prefix Where it has looked. */
+function whyEmpty(text, prefix) {
+  if (readableSpans(prefix).length === 0) return prefix ? FORBIDDEN_PREFIX : "You may not read any key.";
+  const hint = /[a-z\x80-\xff]/i.test(text) ? " Search is case-sensitive." : "";
+  return (mayReadAll(prefix) ? "No keys." : "No keys among those that you may read.") + hint;
+}
+
+/** Says what the page shows, once the member has confirmed that it has the revision. @param {number} revision */
+function describePast(revision) {
+  const element = h("span", {}, `Revision ${number(revision)}.`);
+  const probe = readableSpans()[0]?.start;
+  const describe = async () => {
+    await range(keySpan(probe), { revision, count_only: true });
+    fill(element, `The keys as they were at revision ${number(revision)}`);
+    const time = await timeOf(revision);
+    element.append(time ? `, at ${localTime(time)}.` : ", whose time is unknown.");
+  };
+  if (probe) describe().catch((error) => element.append(` ${messageOf(error)}`));
+  return element;
+}
+
 /**
- * Counts the keys now, and calls back once when their number differs. A watch would cost the member work for every write.
+ * Calls back once when keys have been added or removed. A watch would cost the member work for every write.
+ * If the number of keys is the same, keys can have been removed only if others were created.
  * @param {Span[]} spans @param {AbortSignal} signal @param {() => void} changed
  */
-async function onCountChange(spans, signal, changed) {
-  const counts = async () =>
-    (await Promise.all(spans.map(async (span) => (await range(span, { count_only: true })).count))).join();
-  const first = await counts();
+async function onKeysChange(spans, signal, changed) {
+  /** @param {object} options */
+  const read = (options) => Promise.all(spans.map((span) => range(span, options)));
+  const first = await read({ count_only: true });
+  const every = Math.ceil((first.reduce((sum, { count }) => sum + count, 0) + 1) / VISITED_KEYS);
+  let [polls, searched] = [0, first[0]?.revision];
+  const differs = async () => {
+    const now = await read({ count_only: true });
+    if (now.some(({ count }, at) => count !== first[at].count)) return true;
+    if (++polls % every > 0 || now[0]?.revision === searched) return false;
+    const created = await read({ keys_only: true, limit: 1, min_create_revision: searched + 1 });
+    searched = now[0].revision;
+    return created.some(({ entries }) => entries.length > 0);
+  };
   const poll = async () => {
     // The frame reports a lost connection.
     do await pause(RECOUNT_MS);
-    while (!signal.aborted && (await counts().catch(() => first)) === first);
+    while (!signal.aborted && !(await differs().catch(() => false)));
     if (!signal.aborted) changed();
   };
   poll();
@@ -216,6 +257,6 @@ function welcome() {
     "welcome",
     h("h2", {}, "Pick a key to see its value and history"),
     note(keys("/"), " search · ", keys("↑ ↓ ← →"), " walk the tree · ", keys("Enter"), " open"),
-    note("The ⋯ of a folder has its sizes, deleted keys, export and import."),
+    note("The ⋯ of a folder has its sizes, history, export and import."),
   );
 }

@@ -53,3 +53,6 @@ export const unescaped = (text) =>
 /** `escaped`, cut to a length that is cheap to lay out. @param {Bytes} bytes */
 export const brief = (bytes, limit = 300) =>
   escaped(bytes.slice(0, limit)) + (bytes.length > limit ? "…" : "");
+
+/** The name of a user or a role, in which outer spaces are visible. @param {string} name */
+export const visibleName = (name) => escaped(encode(name));

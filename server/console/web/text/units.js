@@ -21,6 +21,15 @@ export function duration(seconds = 0) {
   return s >= 60 ? `${Math.floor(s / 60)} min ${s % 60} s` : `${s} s`;
 }
 
+/** A date and time in the browser's zone. @param {number} [time] In Unix milliseconds. */
+export function localTime(time) {
+  if (time === undefined) return "unknown";
+  const shifted = new Date(time - new Date(time).getTimezoneOffset() * 60_000);
+  return shifted.toISOString().slice(0, 19).replace("T", " ");
+}
+
+export const timeZone = () => Intl.DateTimeFormat().resolvedOptions().timeZone;
+
 /** The share of the quota above which the database counts as nearly full, as in etcdctl doctor. */
 const NEARLY_FULL = 0.9;
 

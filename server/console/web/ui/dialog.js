@@ -11,12 +11,12 @@ export const input = (name, attributes = {}) =>
     ...attributes,
   });
 
-/** @param {string} name @param {string[]} options */
-export const choice = (name, options) =>
+/** @param {string} name @param {string[]} options @param {(option: string) => string} labelOf */
+export const choice = (name, options, labelOf = String) =>
   h(
     "select",
     { "aria-label": name },
-    options.map((value) => h("option", { value }, value)),
+    options.map((value) => h("option", { value }, labelOf(value))),
   );
 
 /** @param {HTMLElement} control */
@@ -25,11 +25,11 @@ export const field = (control, hint = "") =>
 
 /** Asks for a second answer, which no shortcut or double click gives. */
 export class Question extends Error {
-  /** @param {string} message @param {string} verb The button's new label. @param {boolean} untilEdited Whether an edit withdraws it. */
-  constructor(message, verb, untilEdited = false) {
+  /** @param {string} message @param {string} verb The button's new label. @param {Element} [subject] An edit in it withdraws the question. */
+  constructor(message, verb, subject) {
     super(message);
     this.verb = verb;
-    this.untilEdited = untilEdited;
+    this.subject = subject;
   }
 }
 
@@ -39,6 +39,7 @@ export class Question extends Error {
  * @property {string} verb
  * @property {boolean} [danger]
  * @property {boolean} [wide]
+ * @property {boolean} [login] It hides the rest of the page, which may be another user's.
  * @property {boolean} [required] It cannot be cancelled.
  * @property {boolean} [editor] Escape and leaving the page ask before they discard input.
  * @property {Promise<void>} [ready] It cannot be submitted before this.
@@ -55,23 +56,24 @@ class Dialog {
 
   /** @param {Options} options @param {Child} body @param {(signal: AbortSignal) => Promise<unknown>} action */
   constructor(options, body, action) {
-    const { title, verb, danger, wide, required } = (this.options = options);
+    const { title, verb, danger, wide, login, required } = (this.options = options);
     this.submit = h("button", { class: danger ? "primary danger" : "primary" }, verb);
     this.submit.disabled = options.ready !== undefined;
     options.ready?.then(() => (this.submit.disabled = false));
     this.cancel = button("Cancel", () => this.leave());
     const buttons = div("row end", !required && this.cancel, this.submit);
     const form = h("form", { class: "stack" }, h("h2", {}, title), body, this.message, buttons);
-    this.element = h("dialog", { class: wide ? "wide" : "", "aria-label": title }, form);
+    this.element = h("dialog", { class: wide ? "wide" : login ? "login" : "", "aria-label": title }, form);
     this.element.onkeydown = (event) => this.press(event);
     this.element.oncancel = (event) => {
       event.preventDefault();
       if (event.cancelable) this.escape();
     };
     this.submit.onclick = (event) => event.detail < 2;
-    form.oninput = () => {
+    form.oninput = ({ target }) => {
       this.edited = Boolean(options.editor);
-      if (this.question?.untilEdited) this.report();
+      const answered = !this.question || this.question.subject?.contains(/** @type {Node} */ (target));
+      if (answered && !this.running) this.report();
     };
     form.onsubmit = (event) => {
       event.preventDefault();
@@ -166,6 +168,12 @@ class Dialog {
  * @returns {Promise<boolean>} Whether the action was done.
  */
 export const ask = (options, body, action) => new Dialog(options, body, action).show();
+
+/** Cancels the open dialogs that match `selector`, without asking. */
+export function dismiss(selector = "dialog") {
+  for (const element of document.querySelectorAll("dialog"))
+    if (element.matches(selector)) element.close("cancelled");
+}
 
 /** Sets the page's parameter `name`, in lower case. @type {(...texts: string[]) => HTMLElement} */
 export const searchForm = (page, name, verb, placeholder, value) => {

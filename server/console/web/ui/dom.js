@@ -60,22 +60,26 @@ export function toast(text, tone = "") {
   setTimeout(() => element.remove(), TOAST_MS);
 }
 
-/** A button that reports the failure of its action. @param {string} label @param {() => unknown} action */
+/** A button that reports the failure of its action, and ignores clicks while it runs. @param {string} label @param {() => unknown} action */
 export function button(label, action, className = "") {
   const element = h("button", { type: "button", class: className }, label);
+  let running = false;
   element.onclick = async () => {
+    if (running) return;
+    running = true;
     try {
       await action();
     } catch (error) {
       toast(messageOf(error), "bad");
     }
+    running = false;
   };
   return element;
 }
 
-/** @param {unknown} error @param {() => unknown} [retry] */
+/** The frame also clicks `retry` when an outage ends. @param {unknown} error @param {() => unknown} [retry] */
 export const problem = (error, retry) =>
-  h("div", { class: "problem", role: "alert" }, messageOf(error), retry && button("Retry", retry));
+  h("div", { class: "problem", role: "alert" }, messageOf(error), retry && button("Retry", retry, "retry"));
 
 /** A placeholder that fills itself. @param {() => Promise<Child>} load */
 export function loading(load) {
@@ -91,13 +95,16 @@ export function loading(load) {
 /**
  * Content that reloads itself. Unchanged elements stay, with their focus, selection, scroll position and handlers,
  * so a handler's subject must show in its element's attributes.
- * @param {() => Promise<Child>} load @param {AbortSignal} signal
+ * @param {(reload: () => Promise<void>) => Promise<Child>} load Its handlers call `reload` after a change.
+ * @param {AbortSignal} signal
  */
 export function polled(load, signal, everyMs = 2000) {
   const element = div("stack", note("Loading…"));
+  let loads = 0;
   const reload = async () => {
-    const fresh = div("stack", await load().catch(problem));
-    keepingFocus(element, () => patchChildren(element, fresh));
+    const own = ++loads;
+    const fresh = div("stack", await load(reload).catch(problem));
+    if (own === loads) keepingFocus(element, () => patchChildren(element, fresh));
   };
   repeat(reload, everyMs, signal);
   return element;

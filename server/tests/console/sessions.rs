@@ -1,0 +1,110 @@
+//! What a session keeps and drops: read-only mode, the previous user's content, and the token of a hidden tab.
+
+use crate::console::{
+    Outcome,
+    browser::{Browser, eventually},
+    member::{Member, free_url},
+    proxy::Nginx,
+};
+use etcd_client::{Client, ConnectOptions};
+use std::time::{Duration, Instant};
+
+#[tokio::test]
+#[ignore = "full tier"]
+async fn read_only_mode_lasts_until_changes_are_allowed() -> Outcome {
+    let Some(page) = Browser::start().await? else { return Ok(()) };
+    let url = free_url();
+    let member = Member::start(&["--listen-client-urls", &url, "--advertise-client-urls", &url]).await?;
+    let dir = tempfile::tempdir()?;
+    let location = format!("location /etcd/ {{ proxy_pass {url}/; }}");
+    let Some(nginx) = Nginx::start(dir.path(), &location).await? else { return Ok(()) };
+    let proxied = format!("http://{}/etcd", nginx.address);
+    for address in
+        [format!("{url}/console?readonly"), format!("{url}/?readonly"), format!("{proxied}/console?readonly")]
+    {
+        page.client.goto(&address).await?;
+        page.sees("header", "Read-only").await?;
+    }
+    page.click("Cluster").await?;
+    page.click(&member.url).await?;
+    page.holds(&format!("origin === {url:?}")).await?;
+    page.sees("header", "Read-only").await?;
+
+    page.click("Allow changes").await?;
+    page.click("Live").await?;
+    page.click("Switch to read-only").await?;
+    page.client.back().await?;
+    page.sees("main", "Members").await?;
+    page.client.refresh().await?;
+    page.sees("header", "Read-only").await
+}
+
+#[tokio::test]
+#[ignore = "full tier"]
+async fn the_next_user_gets_nothing_of_the_previous_one() -> Outcome {
+    let Some(page) = Browser::start().await? else { return Ok(()) };
+    let mut member = Member::start(&["--bcrypt-cost=4"]).await?;
+    member.put("mine/a", "stored-secret").await?;
+    member.enable_auth().await?;
+    page.open(&member.url, "keys?key=mine/a").await?;
+    page.log_in("root", "p").await?;
+    page.click("Edit").await?;
+    page.fill("Value", "typed-secret").await?;
+    // The page learns only from this click that its token was revoked, so the save waits for the login.
+    page.hide().await?;
+    member.client.user_change_password("root", "p").await?;
+    page.eval("document.querySelector('dialog .primary').click()").await?;
+    page.show().await?;
+    page.sees("dialog", "Your session has ended.").await?;
+    assert!(!page.text("body").await?.contains("secret"));
+    page.holds("!document.querySelector('textarea').checkVisibility({visibilityProperty: true})").await?;
+    page.log_in("anna", "p").await?;
+    page.sees("header", "anna").await?;
+    page.sees(".value", "stored-secret").await?;
+    page.holds("!document.querySelector('dialog')").await?;
+    let mut root = Client::connect([&member.url], Some(ConnectOptions::new().with_user("root", "p"))).await?;
+    assert_eq!(root.get("mine/a", None).await?.kvs()[0].value(), b"stored-secret");
+
+    // Another client disables authentication, first while somebody is logged in, and then at the login form.
+    page.click("Users").await?;
+    page.sees("main", "Authentication is on").await?;
+    root.auth_disable().await?;
+    page.sees("main", "Authentication is off").await?;
+    page.sees_no("header", "anna").await?;
+    root.auth_enable().await?;
+    page.sees("dialog", "Log in").await?;
+    root = Client::connect([&member.url], Some(ConnectOptions::new().with_user("root", "p"))).await?;
+    root.auth_disable().await?;
+    page.sees_no("dialog", "Log in").await?;
+    page.sees("main", "Authentication is off").await
+}
+
+#[tokio::test]
+#[ignore = "full tier"]
+async fn a_hidden_tab_stays_logged_in_for_a_snapshot_without_a_quorum() -> Outcome {
+    const TOKEN_TTL: Duration = Duration::from_secs(8);
+    let Some(page) = Browser::start().await? else { return Ok(()) };
+    let ttl = format!("--auth-token-ttl={}", TOKEN_TTL.as_secs());
+    let mut member = Member::start(&["--bcrypt-cost=4", &ttl]).await?;
+    member.enable_auth().await?;
+    page.open(&member.url, "cluster").await?;
+    page.log_in("root", "p").await?;
+    page.sees("main", "Members").await?;
+    page.hide().await?;
+    let hidden_at = Instant::now();
+    // One of two members is no quorum.
+    let mut root = Client::connect([&member.url], Some(ConnectOptions::new().with_user("root", "p"))).await?;
+    root.member_add([free_url()], None).await?;
+    eventually(async || {
+        if hidden_at.elapsed() > TOKEN_TTL * 9 / 8 {
+            Ok(())
+        } else {
+            Err("an unused token is still valid".into())
+        }
+    })
+    .await?;
+    page.show().await?;
+    page.sees(".stale.critical", "No quorum").await?;
+    page.dialog("Snapshot", &[]).await?;
+    page.downloaded("snapshot.db").await.map(drop)
+}
