@@ -1,9 +1,7 @@
 //! Errors in a command line, with the messages of cobra and pflag.
 
-use crate::{
-    go::{duration::DurationError, number::NumberError, quote::quote},
-    hide::shown_argument,
-};
+use crate::go::{duration::DurationError, number::NumberError, quote::quote};
+use oxetcd_gotext::flags::PflagError;
 
 /// An invalid command line.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -19,26 +17,9 @@ pub enum UsageError {
         /// Commands with similar names.
         suggestions: Vec<&'static str>,
     },
-    /// This argument starts with `---` or `--=`.
-    #[error("bad flag syntax: {}", shown_argument(.0))]
-    FlagSyntax(String),
-    /// The command has no flag with this name.
-    #[error("unknown flag: --{0}")]
-    UnknownFlag(String),
-    /// The command has no such one-letter flag.
-    #[error("unknown shorthand flag: '{}' in -{}", escape_rune(*.letter), shown_argument(.group))]
-    UnknownShorthand {
-        /// The flag.
-        letter: char,
-        /// The argument from that letter on.
-        group: String,
-    },
-    /// The flag with this name needs a value, and is the last argument.
-    #[error("flag needs an argument: --{0}")]
-    MissingValue(&'static str),
-    /// This one-letter flag needs a value, and ends the last argument.
-    #[error("flag needs an argument: '{0}' in -{0}")]
-    MissingShorthandValue(char),
+    /// A flag is malformed or unknown, or lacks its value.
+    #[error(transparent)]
+    Flag(#[from] PflagError),
     /// A value does not have its flag's type.
     #[error("invalid argument {} for {} flag: {source}", quote(.value), quote(.flag))]
     InvalidValue {
@@ -91,14 +72,5 @@ fn did_you_mean(names: &[&str]) -> String {
         String::new()
     } else {
         format!("\n\nDid you mean this?\n\t{}\n", names.join("\n\t"))
-    }
-}
-
-/// Escapes a character as Go does between single quotes.
-fn escape_rune(c: char) -> String {
-    match c {
-        '\'' => "\\'".to_owned(),
-        '"' => "\"".to_owned(),
-        c => quote(c.to_string()).trim_matches('"').to_owned(),
     }
 }

@@ -3,8 +3,8 @@
 //! An existing argument parser would break users' scripts. Flags may appear anywhere, even before the
 //! command; `--flag=value`, `--flag value`, `-fvalue` and `-f=value` are equivalent, but a boolean takes its
 //! value only after `=`; commands may be abbreviated to a unique prefix; numbers and durations have Go's
-//! syntax; and scripts depend on the text, output stream and exit code of errors. A table of commands and
-//! flags and some 500 lines of parser need no workarounds.
+//! syntax; and scripts depend on the text, output stream and exit code of errors. The syntax of flags
+//! is in [`oxetcd_gotext::flags`].
 //!
 //! A [`Flag`] is defined once, as a `static`: parsing, help, environment and the command's own code all use
 //! that definition. A [`Command`] is a `static` too; a program is a tree of commands.

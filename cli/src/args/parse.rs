@@ -1,6 +1,8 @@
 //! Parses flags.
 
 use super::{Flag, Matches, UsageError};
+use crate::hide::shown_argument;
+use oxetcd_gotext::flags::parse_pflags;
 
 /// Every command's `--help`.
 pub(super) static HELP: Flag = Flag::switch("help", "help for this command").short('h');
@@ -11,91 +13,15 @@ pub(super) static HELP: Flag = Flag::switch("help", "help for this command").sho
 /// For an unknown flag, a missing value, or an invalid one.
 pub fn parse_flags(flags: &[&'static Flag], args: &[Vec<u8>]) -> Result<Matches, UsageError> {
     let mut matches = Matches::default();
-    let mut args = args.iter();
-    while let Some(arg) = args.next() {
-        match arg.as_slice() {
-            b"--" => {
-                matches.args_before_dashes = Some(matches.args.len());
-                matches.args.extend(args.cloned());
-                break;
-            }
-            [b'-', b'-', ..] => parse_long(flags, arg, &mut args, &mut matches)?,
-            [b'-', letters @ ..] if !letters.is_empty() => {
-                parse_short(flags, letters, &mut args, &mut matches)?
-            }
-            _ => matches.args.push(arg.clone()),
-        }
-    }
+    let all = || flags.iter().map(|flag| (*flag, !flag.takes_next()));
+    let find = |name: &str| all().find(|(flag, _)| flag.name == name);
+    let find_shorthand = |letter| all().find(|(flag, _)| flag.short == Some(letter));
+    let set =
+        |flag: &'static Flag, value: &[u8]| flag.parse_argument(value).map(|value| matches.set(flag, value));
+    let positional = parse_pflags(args, find, find_shorthand, shown_argument, set)?;
+    matches.args = positional.args;
+    matches.args_before_dashes = positional.before_dashes;
     Ok(matches)
-}
-
-type Rest<'a> = std::slice::Iter<'a, Vec<u8>>;
-
-fn parse_long(
-    flags: &[&'static Flag],
-    arg: &[u8],
-    rest: &mut Rest<'_>,
-    matches: &mut Matches,
-) -> Result<(), UsageError> {
-    let body = &arg[2..];
-    if matches!(body.first(), None | Some(b'-' | b'=')) {
-        return Err(UsageError::FlagSyntax(String::from_utf8_lossy(arg).into_owned()));
-    }
-    let (name, value) = match body.iter().position(|byte| *byte == b'=') {
-        Some(at) => (&body[..at], Some(&body[at + 1..])),
-        None => (body, None),
-    };
-
-    let Some(flag) = flags.iter().find(|flag| flag.name.as_bytes() == name) else {
-        return Err(UsageError::UnknownFlag(String::from_utf8_lossy(name).into_owned()));
-    };
-    let value = match value {
-        Some(value) => value,
-        None if !flag.takes_next() => b"true",
-        None => rest.next().ok_or(UsageError::MissingValue(flag.name))?,
-    };
-    set(flag, value, matches)
-}
-
-/// Parses a group of one-letter flags. The first that takes a value consumes the rest of the argument.
-fn parse_short(
-    flags: &[&'static Flag],
-    mut letters: &[u8],
-    rest: &mut Rest<'_>,
-    matches: &mut Matches,
-) -> Result<(), UsageError> {
-    while let [letter, tail @ ..] = letters {
-        let letter = char::from(*letter);
-        let Some(flag) = flags.iter().find(|flag| flag.short == Some(letter)) else {
-            let group = String::from_utf8_lossy(letters).into_owned();
-            return Err(UsageError::UnknownShorthand { letter, group });
-        };
-        let value: &[u8] = match tail {
-            [b'=', value @ ..] if !value.is_empty() => {
-                letters = &[];
-                value
-            }
-            _ if !flag.takes_next() => {
-                letters = tail;
-                b"true"
-            }
-            [] => {
-                letters = &[];
-                rest.next().ok_or(UsageError::MissingShorthandValue(letter))?
-            }
-            value => {
-                letters = &[];
-                value
-            }
-        };
-        set(flag, value, matches)?;
-    }
-    Ok(())
-}
-
-fn set(flag: &'static Flag, value: &[u8], matches: &mut Matches) -> Result<(), UsageError> {
-    matches.set(flag, flag.parse_argument(value)?);
-    Ok(())
 }
 
 #[cfg(test)]

@@ -7,7 +7,10 @@ use super::{
     help::usage_text,
 };
 use crate::{connectivity, exit, failure::Failure, log, remedy};
-use oxetcd_gotext::hint;
+use oxetcd_gotext::{
+    flags::PflagError::{MissingShorthandValue, MissingValue, Unknown, UnknownShorthand},
+    hint,
+};
 
 /// Prints an error in the command line of the command at the end of `path`.
 pub(super) fn usage_error(path: &[&'static Command], error: &UsageError) {
@@ -86,11 +89,13 @@ fn synopsis(path: &[&'static Command]) -> String {
 fn flag_hint(path: &[&'static Command], error: &UsageError) -> Option<String> {
     let names = || flags_of(path).map(|flag| flag.name);
     let flag = match error {
-        UsageError::UnknownFlag(typed) if typed == "version" => {
+        UsageError::Flag(Unknown(typed)) if typed == "version" => {
             return Some(format!("did you mean `{} version`?", path[0].name));
         }
-        UsageError::UnknownFlag(typed) => return Some(hint::unknown_flag(&full_name(path), typed, names())),
-        UsageError::UnknownShorthand { group, .. } => {
+        UsageError::Flag(Unknown(typed)) => {
+            return Some(hint::unknown_flag(&full_name(path), typed, names()));
+        }
+        UsageError::Flag(UnknownShorthand(_, group)) => {
             return Some(match hint::closest(group.split('=').next()?, names()) {
                 Some(name) => format!("did you mean --{name}?"),
                 None => {
@@ -98,8 +103,8 @@ fn flag_hint(path: &[&'static Command], error: &UsageError) -> Option<String> {
                 }
             });
         }
-        UsageError::MissingValue(name) => flags_of(path).find(|flag| flag.name == *name)?,
-        UsageError::MissingShorthandValue(letter) => {
+        UsageError::Flag(MissingValue(name)) => flags_of(path).find(|flag| flag.name == *name)?,
+        UsageError::Flag(MissingShorthandValue(letter)) => {
             flags_of(path).find(|flag| flag.short == Some(*letter))?
         }
         UsageError::InvalidValue { flag: shown, .. } => {

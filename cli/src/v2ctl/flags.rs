@@ -7,17 +7,15 @@
 use crate::{
     args::{Flag, Kind, Matches, Value, ValueError},
     go::quote::quote,
+    hide::shown_argument,
 };
+use oxetcd_gotext::flags::{self, Given, next_flag};
 
 /// An invalid flag, with the messages of Go's `flag`.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum FlagError {
-    #[error("bad flag syntax: {0}")]
-    Syntax(String),
-    #[error("flag provided but not defined: -{0}")]
-    Unknown(String),
-    #[error("flag needs an argument: -{0}")]
-    MissingValue(String),
+    #[error(transparent)]
+    Syntax(#[from] flags::FlagError),
     #[error("invalid boolean value {} for -{name}: parse error", quote(.value))]
     Boolean { name: String, value: Vec<u8> },
     #[error("invalid value {} for flag -{name}: {}", quote(.value), summary(.source))]
@@ -77,38 +75,13 @@ fn named(flags: &[&'static Flag], name: &[u8]) -> Option<&'static Flag> {
 ///
 /// # Errors
 /// For an unknown flag, or a missing or invalid value.
-pub(super) fn parse(flags: &[&'static Flag], args: &[Vec<u8>]) -> Result<Matches, FlagError> {
+pub(super) fn parse(flags: &[&'static Flag], mut args: &[Vec<u8>]) -> Result<Matches, FlagError> {
     let mut matches = Matches::default();
-    let mut at = 0;
-    while let Some(arg) = args.get(at) {
-        if !arg.starts_with(b"-") || arg == b"-" {
-            break;
-        }
-        at += 1;
-        if arg == b"--" {
-            break;
-        }
-        let body = arg.strip_prefix(b"--").unwrap_or(&arg[1..]);
-        if matches!(body.first(), None | Some(b'-' | b'=')) {
-            return Err(FlagError::Syntax(crate::hide::shown_argument(&String::from_utf8_lossy(arg))));
-        }
-        let mut parts = body.splitn(2, |byte| *byte == b'=');
-        let name = parts.next().unwrap_or_default();
-        let value = parts.next();
-        let shown = String::from_utf8_lossy(name);
-        let flag = named(flags, name).ok_or_else(|| FlagError::Unknown(shown.to_string()))?;
-        let value = match (value, flag.kind) {
-            (Some(value), _) => value,
-            (None, Kind::Bool) => b"true",
-            (None, _) => {
-                let next = args.get(at).ok_or_else(|| FlagError::MissingValue(shown.to_string()))?;
-                at += 1;
-                next
-            }
-        };
-        matches.set(flag, parse_value(flag, &shown, value)?);
+    let find = |name: &str| named(flags, name.as_bytes()).map(|flag| (flag, !flag.takes_next()));
+    while let Some(Given { flag, name, value }) = next_flag(&mut args, find, shown_argument)? {
+        matches.set(flag, parse_value(flag, &name, value)?);
     }
-    matches.args = args[at.min(args.len())..].to_vec();
+    matches.args = args.to_vec();
     Ok(matches)
 }
 

@@ -25,6 +25,7 @@ use crate::{
     exit,
     print::Output,
 };
+use oxetcd_gotext::flags::FlagError::Unknown;
 
 /// The program.
 pub static ETCDCTL2: Command = Command {
@@ -62,7 +63,7 @@ const NO_CONTEXTS: &str = "Error: ETCDCTL_API=2 does not support contexts";
 async fn begin(args: Vec<Vec<u8>>, out: &Output) -> Result<(), Failure> {
     let flags = with_help(global::ALL.iter().chain([&&global::VERSION]));
     let globals = flags::parse(&flags, &args).map_err(|error| {
-        if matches!(&error, flags::FlagError::Unknown(name) if name == "context") {
+        if matches!(&error, flags::FlagError::Syntax(Unknown(name)) if name == "context") {
             return Failure::new(exit::BAD_ARGS, format!("{NO_CONTEXTS}; remove --context"));
         }
         out.write(format!("Incorrect Usage. {error}\n\n{}", help::text(&[&ETCDCTL2])).as_bytes());
@@ -147,7 +148,7 @@ fn wrong_usage(path: &[&'static Command], error: flags::FlagError, out: &Output)
 }
 
 fn flag_failure(error: &flags::FlagError) -> Failure {
-    let hint = matches!(error, flags::FlagError::Unknown(_)).then_some(V2_SELECTED);
+    let hint = matches!(error, flags::FlagError::Syntax(Unknown(_))).then_some(V2_SELECTED);
     Failure { hint, ..Failure::new(exit::ERROR, error.to_string()) }
 }
 

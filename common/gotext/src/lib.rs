@@ -1,4 +1,4 @@
-//! Numbers, durations, quoted strings and URLs as Go parses and formats them, with Go's error messages.
+//! Flags, numbers, durations, quoted strings and URLs as Go parses and formats them, with Go's error messages.
 //!
 //! ```
 //! use oxetcd_gotext::{duration::GoDuration, number::parse_int};
@@ -11,6 +11,7 @@
 //! ```
 
 pub mod duration;
+pub mod flags;
 pub mod hint;
 pub mod input;
 pub mod number;

@@ -1,7 +1,7 @@
 //! Errors of loading a configuration.
 
 use crate::{cluster_error::ClusterError, file_error::FileError, flag::Flag, table, value::ValueError};
-use oxetcd_gotext::{duration::DurationError, hint::DURATION, os::error_text};
+use oxetcd_gotext::{duration::DurationError, flags::FlagError, hint::DURATION, os::error_text};
 use std::{io, path::PathBuf};
 
 pub(super) const MAX_ELECTION_MS: u64 = 50_000;
@@ -32,15 +32,9 @@ pub enum ConfigError {
     /// A duration of the archive is too short or negative.
     #[error("--{0} must be at least 1ms; write it with a unit, as in 5s or 168h")]
     ArchiveDuration(&'static str),
-    /// An argument such as `---name` or `-=x`.
-    #[error("bad flag syntax: {0}")]
-    BadFlagSyntax(String),
-    /// There is no flag of this name.
-    #[error("flag provided but not defined: -{0}")]
-    UnknownFlag(String),
-    /// The last flag has no value.
-    #[error("flag needs an argument: -{0}")]
-    MissingValue(&'static str),
+    /// A flag is malformed or unknown, or lacks its value.
+    #[error(transparent)]
+    Flag(FlagError),
     /// A boolean flag's value does not parse.
     #[error("invalid boolean value {value:?} for -{flag}: {source}{}", expected(table::find(.flag)))]
     InvalidBool { flag: &'static str, value: String, source: Box<ValueError> },

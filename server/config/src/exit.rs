@@ -19,9 +19,7 @@ impl ConfigError {
                 Some(Exit { code: 0, stdout: help::flags(), stderr: help::usage(), ..Exit::default() })
             }
             ConfigError::Version => Some(Exit { code: 0, stdout: help::version(None), ..Exit::default() }),
-            ConfigError::BadFlagSyntax(_)
-            | ConfigError::UnknownFlag(_)
-            | ConfigError::MissingValue(_)
+            ConfigError::Flag(_)
             | ConfigError::InvalidBool { .. }
             | ConfigError::InvalidValue { .. }
             | ConfigError::V2StageNotYet => {

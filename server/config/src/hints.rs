@@ -5,7 +5,7 @@ use crate::{
     flag::{Flag, Kind},
     table,
 };
-use oxetcd_gotext::hint;
+use oxetcd_gotext::{flags::FlagError, hint};
 
 const COMMANDS: [&str; 4] = ["check-config", "check-move", "gateway", "grpc-proxy"];
 /// The commands that etcdutl has, and etcdctl does not.
@@ -15,14 +15,16 @@ const OF_ETCDUTL: [&str; 6] = ["archive", "convert", "hashkv", "migrate", "migra
 pub(super) fn line(error: &ConfigError) -> Option<String> {
     let text = match error {
         _ if !hint::is_enabled() => return None,
-        ConfigError::UnknownFlag(name) if matches!(&**name, "port" | "host" | "bind" | "listen" | "addr") => {
+        ConfigError::Flag(FlagError::Unknown(name))
+            if matches!(&**name, "port" | "host" | "bind" | "listen" | "addr") =>
+        {
             "give --listen-client-urls and --advertise-client-urls, such as http://127.0.0.1:2379".to_owned()
         }
-        ConfigError::UnknownFlag(name) => {
+        ConfigError::Flag(FlagError::Unknown(name)) => {
             let working = table::flags().filter(|flag| flag.kind != Kind::Ignored);
             hint::unknown_flag("etcd", name, working.map(|flag| flag.name))
         }
-        ConfigError::MissingValue(flag) => expected_value(table::find(flag)?),
+        ConfigError::Flag(FlagError::MissingValue(flag)) => expected_value(table::find(flag)?),
         ConfigError::UnexpectedArgument(word) => unexpected_argument(word),
         ConfigError::ShadowedVariable(variable) => format!("leave the flag out, or run `unset {variable}`"),
         ConfigError::MissingAdvertiseClientUrls => {

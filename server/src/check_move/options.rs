@@ -3,7 +3,10 @@
 use super::{error::UsageError, settings::Settings};
 use oxetcd_client::{Config, Credentials, FileTls, TlsError, TlsOptions};
 use oxetcd_config::parse_duration;
-use oxetcd_gotext::number::parse_bool;
+use oxetcd_gotext::{
+    flags::{FlagError, Given, next_flag},
+    number::parse_bool,
+};
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::{Path, PathBuf},
@@ -54,22 +57,25 @@ pub(super) struct Options {
 impl Options {
     /// Takes the dry run's flags out of `args`; they override variables. Asks for the password of a user who
     /// has none.
-    pub(super) fn parse(args: &[String], env: &[(String, String)]) -> Result<Self, UsageError> {
+    pub(super) fn parse(mut args: &[String], env: &[(String, String)]) -> Result<Self, UsageError> {
         let shared = || TEXTS.into_iter().chain(SECRETS).chain(SWITCHES).chain(TIMEOUTS);
         let mut given = BTreeMap::new();
         let mut member_args = Vec::new();
-        let mut args = args.iter();
-        while let Some(arg) = args.next() {
-            let (flag, value) =
-                arg.split_once('=').map_or((&**arg, None), |(flag, value)| (flag, Some(value)));
-            let name = if flag == "-w" { "write-out" } else { flag.trim_start_matches('-') };
-            let Some(name) = shared().chain(OWN).find(|known| *known == name && flag.starts_with('-')) else {
-                member_args.push(arg.clone());
-                continue;
-            };
-            let value =
-                value.or(is_switch(name).then_some("true")).or_else(|| args.next().map(String::as_str));
-            given.insert(name, value.ok_or(UsageError::MissingValue(name))?.to_owned());
+        let find = |name: &str| {
+            let name = if name == "w" { "write-out" } else { name };
+            shared().chain(OWN).find(|known| *known == name).map(|name| (name, is_switch(name)))
+        };
+        while let [arg, following @ ..] = args {
+            match next_flag(&mut args, find, str::to_owned) {
+                Ok(Some(Given { flag, value, .. })) => {
+                    _ = given.insert(flag, String::from_utf8_lossy(value).into_owned())
+                }
+                Err(FlagError::MissingValue(name)) => return Err(UsageError::MissingValue(name)),
+                _ => {
+                    member_args.push(arg.clone());
+                    args = following;
+                }
+            }
         }
         let on_command_line: BTreeSet<&str> = given.keys().copied().collect();
         for name in shared() {

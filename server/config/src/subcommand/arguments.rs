@@ -1,4 +1,4 @@
-//! Parses a subcommand's command line with the syntax of Go's pflag library.
+//! Reads a subcommand's command line into its settings.
 
 use super::Subcommand;
 use crate::{
@@ -8,19 +8,18 @@ use crate::{
     settings::Settings,
     value::{Value, ValueError},
 };
-use oxetcd_gotext::hint;
+use oxetcd_gotext::{
+    flags::{PflagError, parse_pflags},
+    hint,
+};
 
 /// Why a subcommand's command line is invalid. The messages are those of Go's pflag and cobra.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum UsageError {
-    #[error("unknown shorthand flag: {:?} in -{}", .0.chars().next().unwrap_or('-'), .0)]
-    UnknownShorthand(String),
+    #[error(transparent)]
+    Flag(#[from] PflagError),
     #[error("unknown command {argument:?} for \"etcd {command} start\"")]
     UnknownCommand { argument: String, command: &'static str },
-    #[error("unknown flag: --{0}")]
-    UnknownFlag(String),
-    #[error("flag needs an argument: --{0}")]
-    MissingValue(&'static str),
     #[error("invalid argument {value:?} for \"--{flag}\" flag: {}", pflag_text(.source))]
     InvalidValue { flag: &'static str, value: String, source: Box<ValueError> },
 }
@@ -28,17 +27,18 @@ pub(super) enum UsageError {
 impl UsageError {
     /// The `Error:` line, with a hint if a person reads it, or if a value has the wrong form.
     pub(super) fn report(&self, command: &Subcommand) -> String {
+        let expected =
+            |name: &str| command.flags.iter().find(|flag| flag.name == name).map(hints::expected_value);
         let advice = match self {
-            _ if !hint::is_enabled() && !matches!(self, UsageError::InvalidValue { .. }) => None,
-            UsageError::UnknownFlag(typed)
-            | UsageError::UnknownShorthand(typed)
+            UsageError::InvalidValue { flag, .. } => expected(flag),
+            _ if !hint::is_enabled() => None,
+            UsageError::Flag(PflagError::Unknown(typed) | PflagError::UnknownShorthand(_, typed))
             | UsageError::UnknownCommand { argument: typed, .. } => {
                 let names = command.flags.iter().map(|flag| flag.name);
                 Some(hint::unknown_flag(&format!("etcd {}", command.name), typed, names))
             }
-            UsageError::MissingValue(name) | UsageError::InvalidValue { flag: name, .. } => {
-                command.flags.iter().find(|flag| flag.name == *name).map(hints::expected_value)
-            }
+            UsageError::Flag(PflagError::MissingValue(name)) => expected(name),
+            UsageError::Flag(_) => None,
         };
         match advice {
             Some(advice) => format!("Error: {self}\nHint: {advice}"),
@@ -56,38 +56,30 @@ fn pflag_text(error: &ValueError) -> String {
     }
 }
 
-/// Parses a subcommand's flags, without `start`.
-pub(super) fn parse(command: &Subcommand, args: &[String]) -> Result<Settings, UsageError> {
+/// Parses a subcommand's arguments; `None` if they lack `start`, which may stand anywhere among the flags.
+pub(super) fn parse(command: &Subcommand, args: &[String]) -> Result<Option<Settings>, UsageError> {
     let mut settings = Settings::defaults_of(command.flags.iter());
-    let mut rest = args.iter();
-    while let Some(arg) = rest.next() {
-        let Some(body) = arg.strip_prefix("--") else {
-            return Err(match arg.strip_prefix('-') {
-                Some(body) => UsageError::UnknownShorthand(redacted_argument(body)),
-                None => {
-                    UsageError::UnknownCommand { argument: redacted_argument(arg), command: command.name }
-                }
-            });
-        };
-        let (name, value) = match body.split_once('=') {
-            Some((name, value)) => (name, Some(value)),
-            None => (body, None),
-        };
-        let flag = command.flags.iter().find(|flag| flag.name == name);
-        let flag = flag.ok_or_else(|| UsageError::UnknownFlag(name.to_owned()))?;
-        let value = match (value, flag.is_boolean()) {
-            (Some(value), _) => value,
-            (None, true) => "true",
-            (None, false) => rest.next().ok_or(UsageError::MissingValue(flag.name))?,
-        };
-        let value = Value::parse(flag.kind, value, None).map_err(|error| UsageError::InvalidValue {
+    let find = |name: &str| {
+        command.flags.iter().find(|flag| flag.name == name).map(|flag| (flag, flag.is_boolean()))
+    };
+    let set = |flag: &'static Flag, value: &[u8]| {
+        let value = String::from_utf8_lossy(value);
+        let value = Value::parse(flag.kind, &value, None).map_err(|error| UsageError::InvalidValue {
             flag: flag.name,
-            value: redacted_argument(value),
+            value: redacted_argument(&value),
             source: error.into(),
         })?;
         put(&mut settings, flag, value);
+        Ok::<_, UsageError>(())
+    };
+    match &parse_pflags(args, find, |_| None, redacted_argument, set)?.args[..] {
+        [word] if word == b"start" => Ok(Some(settings)),
+        [word, extra, ..] if word == b"start" => {
+            let argument = redacted_argument(&String::from_utf8_lossy(extra));
+            Err(UsageError::UnknownCommand { argument, command: command.name })
+        }
+        _ => Ok(None),
     }
-    Ok(settings)
 }
 
 /// A repeated list flag appends to its earlier values.

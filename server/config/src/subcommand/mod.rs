@@ -55,12 +55,12 @@ impl Run {
         let name = args.get(1)?;
         let command = SUBCOMMANDS.iter().find(|command| name == command.name)?;
         let help = || Exit { code: 0, stdout: help(command), ..Exit::default() };
-        let Some(rest) = without_start(command, &args[2..]) else { return Some(Err(help())) };
-        if rest.iter().any(|arg| arg == "-h" || arg == "--help") {
+        if args.iter().any(|arg| arg == "-h" || arg == "--help") {
             return Some(Err(help()));
         }
-        let settings = match arguments::parse(command, &rest) {
-            Ok(settings) => settings,
+        let settings = match arguments::parse(command, &args[2..]) {
+            Ok(Some(settings)) => settings,
+            Ok(None) => return Some(Err(help())),
             Err(error) => return Some(Err(Exit::plain(1, &error.report(command)))),
         };
         Some(Run::of(command, &settings, args).map_err(|error| Exit::plain(1, &error.to_string())))
@@ -90,23 +90,6 @@ impl Run {
         }
         Ok(Run { program, log, notices })
     }
-}
-
-/// The arguments without `start`, which cobra allows anywhere among the flags; `None` if it is missing.
-fn without_start(command: &Subcommand, args: &[String]) -> Option<Vec<String>> {
-    let takes_next = |arg: &str| {
-        let flag = command.flags.iter().find(|flag| arg.strip_prefix("--") == Some(flag.name));
-        flag.is_some_and(|flag| !flag.is_boolean())
-    };
-    let mut at = 0;
-    while let Some(arg) = args.get(at) {
-        match arg.as_str() {
-            "start" => return Some([&args[..at], &args[at + 1..]].concat()),
-            flag if flag.starts_with('-') => at += 1 + usize::from(takes_next(flag)),
-            _ => return None,
-        }
-    }
-    None
 }
 
 fn help(command: &Subcommand) -> String {
