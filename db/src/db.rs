@@ -120,12 +120,13 @@ impl Db {
     }
 
     /// Durably saves keys, history and leases for `etcdutl snapshot restore` or [`Db::restore`], and returns
-    /// their revision. Other calls continue. An earlier snapshot at `path` is replaced atomically.
+    /// their revision. Other calls continue, but saves take turns. An earlier snapshot at `path` is replaced
+    /// atomically, through the file `<path>.part`.
     ///
     /// # Errors
     /// [`Error::Snapshot`], also if `path` holds other data, or is open for writing.
     pub fn save_snapshot(&self, path: impl AsRef<Path>) -> Result<i64> {
-        let _saving = self.0.saves.read();
+        let _saving = self.0.saves.lock();
         let (checkpoint, revision) = self
             .0
             .shared

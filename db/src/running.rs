@@ -3,7 +3,7 @@
 use crate::{Error, Result, Retention, meta, retention_thread, shared::Shared};
 use oxetcd_storage::Engine;
 use oxetcd_watch::CatchUp;
-use parking_lot::{Mutex, RwLock};
+use parking_lot::Mutex;
 use std::{
     sync::{Arc, OnceLock},
     thread::{self, JoinHandle},
@@ -15,8 +15,8 @@ const CATCH_UP_ROUNDS: usize = 16;
 pub(crate) struct Running {
     pub(crate) shared: Arc<Shared>,
     pub(crate) engine_name: &'static str,
-    /// Held for reading while a snapshot is saved, because its checkpoint keeps the engine open.
-    pub(crate) saves: RwLock<()>,
+    /// Held while a snapshot is saved, because its checkpoint keeps the engine open.
+    pub(crate) saves: Mutex<()>,
     /// Taken by the close.
     engine: Mutex<Option<Arc<dyn Engine>>>,
     threads: Mutex<Vec<JoinHandle<()>>>,
@@ -28,7 +28,7 @@ impl Running {
         let mut running = Running {
             shared: Arc::new(Shared::open(&engine, retention)?),
             engine_name: engine.name(),
-            saves: RwLock::default(),
+            saves: Mutex::default(),
             engine: Mutex::new(Some(engine)),
             threads: Mutex::default(),
             closed: OnceLock::new(),
@@ -73,8 +73,8 @@ impl Running {
             {
                 _ = other.join();
             }
-            // Waits for the snapshots that are being saved.
-            drop(self.saves.write());
+            // Waits for the snapshot that is being saved.
+            drop(self.saves.lock());
             // Release the engine explicitly, because handles may outlive the `Db`.
             self.shared.committed.close();
             outcome

@@ -3,9 +3,9 @@
 use crate::{Error, Result, fs::from_io, generations, os::if_exists};
 use std::{
     fs::{self, File},
-    io,
+    io::{self, Write},
     os::unix::fs::{FileExt, MetadataExt},
-    path::{Path, PathBuf},
+    path::Path,
 };
 
 /// The number that follows the header of a bbolt file's first page.
@@ -71,6 +71,34 @@ fn is_bolt(path: &Path) -> io::Result<bool> {
     Ok(magic == BOLT_MAGIC.to_le_bytes())
 }
 
+/// Checks that the file at `path` names one of the `known` formats of `engine`.
+///
+/// # Errors
+/// [`Error::Corrupt`] if it is missing or names another, and I/O errors.
+pub fn check_format(engine: &str, path: &Path, known: &[&str]) -> Result<()> {
+    let problem = match fs::read(path) {
+        Ok(format) if known.iter().any(|known| format == known.as_bytes()) => return Ok(()),
+        Ok(format) if format.starts_with(format!("oxetcd {engine} ").as_bytes()) => {
+            "was written by a newer version"
+        }
+        Ok(_) => "does not identify an oxetcd database",
+        Err(error) if error.kind() == io::ErrorKind::NotFound => "is missing",
+        Err(error) => return Err(from_io(&error, path)),
+    };
+    Err(Error::Corrupt(format!("{}: {problem}", path.display())))
+}
+
+/// Durably overwrites the file at `path` with `format`. At most one byte may change, so that the write cannot
+/// tear.
+///
+/// # Errors
+/// I/O errors.
+pub fn change_format(path: &Path, format: &str) -> io::Result<()> {
+    let mut file = File::options().write(true).open(path)?;
+    file.write_all(format.as_bytes())?;
+    file.sync_all()
+}
+
 /// Checks that nothing is at `path`, which a new database would replace.
 ///
 /// # Errors
@@ -108,28 +136,4 @@ pub fn lost(path: &Path) -> Error {
     let message =
         format!("the open database is no longer at {}; save a snapshot before a stop", path.display());
     Error::Io(io::Error::new(io::ErrorKind::NotFound, message))
-}
-
-/// Where a finished copy is kept if it cannot be renamed to `target`, and the original there is gone.
-pub fn pending_path(target: &Path) -> PathBuf {
-    let mut path = target.as_os_str().to_owned();
-    path.push(".pending-rename");
-    path.into()
-}
-
-/// Renames the finished `copy` to the [`pending_path`] of `target`, unless that is taken. Returns the path
-/// that it has afterwards.
-pub fn keep_pending(copy: &Path, target: &Path) -> PathBuf {
-    let pending = pending_path(target);
-    let is_renamed = pending.symlink_metadata().is_err() && fs::rename(copy, &pending).is_ok();
-    if is_renamed { pending } else { copy.to_owned() }
-}
-
-/// Whether a rename that has failed with `error` may have deleted its `target`, even if that is still
-/// visible.
-///
-/// An SMB server refuses a rename over an open file with `EACCES`. The client then deletes the target, which
-/// takes effect only when the file is closed.
-pub fn may_have_deleted(target: &Path, error: &io::Error) -> bool {
-    error.raw_os_error() == Some(libc::EACCES) || oxetcd_fs::is_on_smb(target)
 }

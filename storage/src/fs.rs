@@ -3,7 +3,8 @@
 //! The last two need Linux, and do nothing elsewhere. A full disk is then noticed by the write itself, and
 //! data that a failed sync has lost may stay readable from the page cache.
 
-use crate::{Error, Result, ownership::inherit_owner};
+use crate::{Error, Result};
+use oxetcd_fs::inherit_owner;
 use rustix::fs::{FlockOperation, flock};
 use std::{
     fs::File,

@@ -25,8 +25,6 @@ mod memory;
 mod nonblocking;
 #[cfg(unix)]
 mod os;
-#[cfg(unix)]
-mod ownership;
 mod pieces;
 mod record_sum;
 mod remote;
@@ -48,7 +46,7 @@ pub use error::{Error, Result};
 pub use factory::EngineFactory;
 pub use memory::Memory;
 #[cfg(unix)]
-pub use ownership::copy_ownership;
+pub use oxetcd_fs::copy_ownership;
 pub use remote::{Remote, VisitMetadata, is_retrying, retrying};
 pub use table::Table;
 #[cfg(unix)]
@@ -72,7 +70,6 @@ pub mod internal {
         file_lease::is_open_for_writing,
         nonblocking::{FileReads, without_blocking},
         os::{create_private_dir, if_exists, read_ahead},
-        ownership::{Ownership, copy_tree_ownership, inherit_owner, without_digits},
         spool::{Spool, read_record, write_record},
         synced_mark::SyncedMark,
     };

@@ -1,12 +1,20 @@
-//! What every part that writes files needs from a Unix file system: durable names, free space, and syncs that
-//! leave room for the write-ahead log's.
+//! What every part that writes files needs from a Unix file system: durable names, the safe replacement of a
+//! file, free space, and syncs that leave room for the write-ahead log's.
 
 mod durable;
+mod ownership;
 mod pace;
-mod smb;
+mod replacement;
 mod space;
+mod volume;
 
 pub use durable::{create_synced, make_dir, rename, replace, sync_dir, sync_name};
+pub use ownership::{
+    FileAccess, Ownership, copy_ownership, copy_tree_ownership, inherit_owner, without_digits,
+};
 pub use pace::SyncPace;
-pub use smb::{is_file_on_smb, is_on_smb};
+pub use replacement::{
+    ReplaceError, Replacement, is_foreign, keep_pending, may_have_deleted, pending_path, rename_open,
+};
 pub use space::{check_spare, extend, free_bytes, free_bytes_of, reserve};
+pub use volume::{LOST_AND_FOUND, is_file_on_smb, is_mount_point, is_on_smb};

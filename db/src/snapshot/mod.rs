@@ -2,7 +2,6 @@
 
 mod restore;
 mod save;
-mod temporary;
 
 pub(crate) use restore::restore;
 pub(crate) use save::save;

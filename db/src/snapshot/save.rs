@@ -1,7 +1,8 @@
 //! Writes a checkpoint to a snapshot file.
 
-use super::{copy_record, failed, from_bolt, temporary};
+use super::{copy_record, failed, from_bolt};
 use crate::Result;
+use oxetcd_fs::Replacement;
 use oxetcd_storage::{Checkpoint, Table, Visit, internal::if_exists};
 use oxetcd_storage_bolt::{
     ExportError, Reader,
@@ -18,11 +19,9 @@ pub(crate) fn save(checkpoint: &dyn Checkpoint, path: &Path) -> Result<()> {
     let save = || {
         let path = std::path::absolute(path)?;
         check_replaceable(&path)?;
-        let dir = path.parent().unwrap_or(&path);
-        let temporary = temporary::create(dir)?;
-        write(checkpoint, temporary.as_file())?;
-        temporary::rename(temporary, &path)?;
-        oxetcd_fs::sync_dir(dir)
+        let new = Replacement::begin_backup(&path)?;
+        write(checkpoint, new.file())?;
+        Ok(new.commit()?)
     };
     save().map_err(|error| failed(path, error))
 }
@@ -60,6 +59,5 @@ fn write(checkpoint: &dyn Checkpoint, file: &File) -> io::Result<()> {
         ExportError::Scan(error) => io::Error::other(error),
         ExportError::Bolt(error) => from_bolt(error),
     })?;
-    out.finish()?;
-    file.sync_all()
+    out.finish().map(drop)
 }

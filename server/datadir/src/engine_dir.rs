@@ -13,13 +13,13 @@
 
 use crate::{
     DatadirError,
-    dirs::is_mount_point,
     engine::{
         AUTO, BOLT, DATABASE, EngineOptions, MEMORY, Tuning, check_known, directory_engines, open_compiled,
     },
     index_cache::IndexCache,
     scratch::Scratch,
 };
+use oxetcd_fs::is_mount_point;
 use oxetcd_mvcc::internal::IndexBuilder;
 use oxetcd_storage::{Engine, EngineFactory};
 use oxetcd_storage_bolt::Bolt;

@@ -6,6 +6,7 @@
 
 use crate::{DatadirError, conf_state, v2_membership};
 use oxetcd_consensus::raftpb::{Snapshot, SnapshotMetadata};
+use oxetcd_fs::Replacement;
 use oxetcd_machine::{
     Members, V2Records,
     meta::{self, Notes},
@@ -14,7 +15,7 @@ use oxetcd_storage::{
     Batch, Buffer, Checkpoint, Durability, Engine, Memory, Table, Visit, internal::FileCopy,
 };
 use oxetcd_storage_bolt::{ExportError, Layout, internal::checksum::Appender, plan, write};
-use std::{io::Write, ops::ControlFlow, sync::Arc};
+use std::{fs::File, io::Write, ops::ControlFlow, path::Path, sync::Arc};
 
 /// Why an export failed.
 pub type ExportFailure = ExportError<oxetcd_storage::Error>;
@@ -128,7 +129,7 @@ impl Export {
     ///
     /// # Errors
     /// When the file cannot be read or written.
-    pub fn sign(file: &std::fs::File) -> Result<(), DatadirError> {
+    pub fn sign(file: &File) -> Result<(), DatadirError> {
         Ok(oxetcd_storage_bolt::internal::sign(file)?)
     }
 
@@ -180,6 +181,22 @@ impl SnapshotFile<'_> {
     pub fn write_with_checksum<W: Write>(&self, out: W) -> Result<W, ExportFailure> {
         self.write(Appender::new(out))?.finish().map_err(|error| ExportError::Bolt(error.into()))
     }
+}
+
+/// Replaces the database file at `path` with what `write` writes, through a [`Replacement`].
+///
+/// # Errors
+/// Those of `write` and of the [`Replacement`].
+pub fn replace_file(
+    path: &Path,
+    write: impl FnOnce(&File) -> Result<(), DatadirError>,
+) -> Result<(), DatadirError> {
+    let replace = || {
+        let new = Replacement::begin_database(path)?;
+        write(new.file())?;
+        Ok(new.commit()?)
+    };
+    replace().map_err(|error| DatadirError::Write { path: path.to_owned(), source: Box::new(error) })
 }
 
 fn buckets() -> [&'static str; Table::ALL.len()] {

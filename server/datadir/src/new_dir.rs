@@ -10,12 +10,10 @@
 
 use crate::{
     DatadirError, Marker, OwnershipError,
-    dirs::LOST_AND_FOUND,
     ownership::{Depth, change_owner, warn_if_refused},
 };
 use oxetcd_consensus::{OsDisk, Wal, WalOptions};
-use oxetcd_fs::{make_dir, sync_name};
-use oxetcd_storage::internal::Ownership;
+use oxetcd_fs::{LOST_AND_FOUND, Ownership, make_dir, sync_name};
 use rustix::{
     fs::{FlockOperation, flock},
     io::Errno,

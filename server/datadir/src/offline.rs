@@ -161,7 +161,7 @@ fn newest_snapshot(snap_dir: &Path) -> Result<u64, DatadirError> {
 fn rewrite(path: &Path, wait: Duration, progress: &mut Progress<'_>) -> Result<(), DatadirError> {
     // The lock keeps the file open, and SMB cannot rename over an open file.
     if oxetcd_fs::is_on_smb(path) {
-        return Err(crate::ReplaceError::Smb(path.to_owned()).into());
+        return Err(oxetcd_fs::ReplaceError::Smb(path.to_owned()).into());
     }
     let damaged = DatadirError::in_database(path);
     let reader = open_waiting(path, wait, |path| Reader::open_alone(path))?;

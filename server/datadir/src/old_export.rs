@@ -6,8 +6,8 @@
 //! The file stays unless it is proven to be redundant: if it is damaged or locked, for example, or ahead of
 //! the engine.
 
-use crate::{Database, DatadirError, EngineDir, FileAccess, dirs::is_mount_point, replace_file};
-use oxetcd_fs::sync_name;
+use crate::{Database, DatadirError, EngineDir, replace_file};
+use oxetcd_fs::{FileAccess, is_mount_point, sync_name};
 use oxetcd_machine::meta;
 use oxetcd_storage::Engine;
 use std::{

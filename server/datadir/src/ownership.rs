@@ -9,7 +9,7 @@
 //!    data. That undoes the caller's umask, and covers systems where the first step is not possible.
 
 use crate::{OwnershipError, engine::directory_engines};
-use oxetcd_storage::internal::{Ownership, without_digits};
+use oxetcd_fs::{Ownership, without_digits};
 use rustix::process::geteuid;
 use std::{
     collections::BTreeMap,

@@ -79,7 +79,7 @@ fn copy_contents(from: &Path, to: &Path) -> std::result::Result<(), DatadirError
         if kind.is_file() {
             let mut file = File::open(&from).map_err(|source| unreadable(&from, source))?;
             File::create_new(to).and_then(|mut copy| io::copy(&mut file, &mut copy)).map_err(uncopied)?;
-        } else if kind.is_dir() && name != crate::dirs::LOST_AND_FOUND {
+        } else if kind.is_dir() && name != oxetcd_fs::LOST_AND_FOUND {
             fs::create_dir(&to).map_err(uncopied)?;
             copy_contents(&from, &to)?;
         }

@@ -14,13 +14,13 @@ use crate::{
     error::{NAME, from_io},
     open,
 };
+use oxetcd_fs::{copy_tree_ownership, inherit_owner};
 use oxetcd_storage::{
     Error, Result, UnlinkedFile,
     fs::LockedDir,
     internal::{
-        copy_tree_ownership, engine_dir,
+        engine_dir,
         generations::{self, Current},
-        inherit_owner,
     },
 };
 use std::{
@@ -36,33 +36,29 @@ const READERS_FILE_BYTES: u64 = 128 << 10;
 const FAILED: &str = "failed";
 
 /// The engine's directory, locked exclusively.
-pub(crate) struct Dir {
-    path: PathBuf,
-    _lock: LockedDir,
-}
+pub(crate) struct Dir(LockedDir);
 
 impl Dir {
     /// Creates the directory if necessary, and locks it.
     pub(crate) fn lock(path: &Path) -> Result<Self> {
-        let lock = LockedDir::lock(path)?;
-        Ok(Dir { path: lock.path().to_owned(), _lock: lock })
+        LockedDir::lock(path).map(Dir)
     }
 
     /// Records for the next open that a commit has failed. The marker warns of stale data in the kernel's
     /// page cache. A power cut clears that cache, so the marker needs no sync.
     pub(crate) fn note_failure(&self) {
         // If even this fails, the file system has to be remounted, which clears its page cache.
-        let _ = File::create(self.path.join(FAILED));
+        let _ = File::create(self.0.path().join(FAILED));
     }
 
     /// Whether a commit failed since the last [`Dir::forget_failure`], or may have.
     pub(crate) fn has_failed(&self) -> bool {
-        may_exist(&self.path.join(FAILED))
+        may_exist(self.0.path().join(FAILED))
     }
 
     /// Removes the failure marker, once the page cache matches the disk.
     pub(crate) fn forget_failure(&self) -> Result<()> {
-        let path = self.path.join(FAILED);
+        let path = self.0.path().join(FAILED);
         match fs::remove_file(&path) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(from_io(&error, &path)),
             _ => Ok(()),
@@ -71,23 +67,23 @@ impl Dir {
 
     /// The data file of a generation.
     pub(crate) fn data_path(&self, generation: u64) -> PathBuf {
-        self.path.join(format!("data.{generation}.mdb"))
+        self.0.path().join(format!("data.{generation}.mdb"))
     }
 
     /// The path of a data file while it is being written.
     pub(crate) fn temporary_path(&self, generation: u64) -> PathBuf {
-        self.path.join(format!("data.{generation}.mdb.tmp"))
+        self.0.path().join(format!("data.{generation}.mdb.tmp"))
     }
 
     /// The generation to open; `None` if a database may be created. Removes its unfinished successor.
     pub(crate) fn current(&self) -> Result<Option<Current>> {
-        let names = engine_dir::names(&self.path)?;
+        let names = engine_dir::names(self.0.path())?;
         let numbers = names.iter().filter_map(|name| generations::number(name, "data.", ".mdb"));
         let path = |number| self.data_path(number);
         let numbers = numbers.filter(|number| !path(*number).is_dir()).collect();
         let current = generations::find_current(numbers, path, |number| open::read_stamp(&path(number)))?;
         if current.is_none() {
-            engine_dir::refuse_other_engines(NAME, &self.path)?;
+            engine_dir::refuse_other_engines(NAME, self.0.path())?;
             // A lock file without its data file means that the data was lost or moved. Refuse to start empty:
             // a new database would conflict with the file once it is put back. Generation 1 is exempt,
             // because an interrupted first creation leaves such a lock file too.
@@ -108,7 +104,7 @@ impl Dir {
         let path = self.temporary_path(generation);
         copy_tree_ownership(original, &path)
             .and_then(|()| copy_tree_ownership(&readers_path(original), &readers_path(&path)))
-            .and_then(|()| inherit_owner(&self.path))
+            .and_then(|()| inherit_owner(self.0.path()))
             .map_err(|error| from_io(&error, &path))
     }
 

@@ -7,14 +7,14 @@
 //! ```
 
 use crate::error::{NAME, from_io};
+use oxetcd_fs::copy_tree_ownership;
 use oxetcd_storage::{
-    Error, Result,
+    Result,
     fs::LockedDir,
-    internal::{copy_tree_ownership, create_private_dir, engine_dir},
+    internal::{create_private_dir, engine_dir},
 };
 use std::{
-    fs::{self, File},
-    io::{self, Write},
+    fs, io,
     path::{Path, PathBuf},
 };
 
@@ -24,28 +24,24 @@ const FORMAT: &str = "oxetcd rocksdb 2\n";
 const FORMAT_1: &str = "oxetcd rocksdb 1\n";
 
 /// The engine's directory, locked exclusively.
-pub(crate) struct Dir {
-    path: PathBuf,
-    _lock: LockedDir,
-}
+pub(crate) struct Dir(LockedDir);
 
 impl Dir {
     /// Creates the directory if necessary, and locks it.
     pub(crate) fn lock(path: &Path) -> Result<Self> {
-        let lock = LockedDir::lock(path)?;
-        Ok(Dir { path: lock.path().to_owned(), _lock: lock })
+        LockedDir::lock(path).map(Dir)
     }
 
     /// The path of the database. If there is none, `make` creates it at a temporary path first.
     pub(crate) fn database(&self, make: impl FnOnce(&Path) -> Result<()>) -> Result<PathBuf> {
-        let path = self.path.join("db");
-        let temporary = self.path.join("db.tmp");
+        let path = self.0.path().join("db");
+        let temporary = self.0.path().join("db.tmp");
         let failed = |error: io::Error| from_io(&error, &temporary);
         if path.try_exists().map_err(|error| from_io(&error, &path))? {
-            check_format(&path)?;
+            engine_dir::check_format(NAME, &path.join("format"), &[FORMAT, FORMAT_1])?;
             return Ok(path);
         }
-        engine_dir::refuse_other_engines(NAME, &self.path)?;
+        engine_dir::refuse_other_engines(NAME, self.0.path())?;
         if engine_dir::names(&temporary).is_ok_and(|names| names.iter().all(|name| is_of_new_database(name)))
         {
             fs::remove_dir_all(&temporary).map_err(failed)?;
@@ -79,10 +75,7 @@ pub(crate) fn raise_format(database: &Path) -> Result<()> {
         if fs::read(&path)? == FORMAT.as_bytes() {
             return Ok(());
         }
-        // One byte changes, so the write cannot tear.
-        let mut file = File::options().write(true).open(&path)?;
-        file.write_all(FORMAT.as_bytes())?;
-        file.sync_all()
+        engine_dir::change_format(&path, FORMAT)
     };
     raise().map_err(|error| from_io(&error, &path))
 }
@@ -91,18 +84,4 @@ pub(crate) fn raise_format(database: &Path) -> Result<()> {
 pub(crate) fn keep_ownership(database: &Path, name: &str) -> Result<()> {
     let path = database.join(name.trim_start_matches('/'));
     copy_tree_ownership(&database.join("format"), &path).map_err(|error| from_io(&error, &path))
-}
-
-fn check_format(database: &Path) -> Result<()> {
-    let path = database.join("format");
-    let corrupt = |what: &str| Error::Corrupt(format!("{}: {what}", path.display()));
-    match fs::read(&path) {
-        Ok(format) if format == FORMAT.as_bytes() || format == FORMAT_1.as_bytes() => Ok(()),
-        Ok(format) if format.starts_with(b"oxetcd rocksdb ") => {
-            Err(corrupt("was written by a newer version"))
-        }
-        Ok(_) => Err(corrupt("does not identify an oxetcd database")),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Err(corrupt("is missing")),
-        Err(error) => Err(from_io(&error, &path)),
-    }
 }

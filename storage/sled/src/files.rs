@@ -14,13 +14,14 @@ use crate::{
     error::{NAME, from_io},
     journal::JOURNAL,
 };
+use oxetcd_fs::{copy_tree_ownership, inherit_owner};
 use oxetcd_storage::{
-    Error, Result, UnlinkedFile,
+    Result, UnlinkedFile,
     fs::LockedDir,
     internal::{
-        copy_tree_ownership, create_private_dir, engine_dir,
+        create_private_dir, engine_dir,
         generations::{self, Current, Stamp},
-        if_exists, inherit_owner,
+        if_exists,
     },
 };
 use rustix::{
@@ -28,8 +29,8 @@ use rustix::{
     io::Errno,
 };
 use std::{
-    fs::{self, File, OpenOptions},
-    io::{self, Write},
+    fs::{self, File},
+    io,
     path::{Path, PathBuf},
     time::{Duration, Instant},
 };
@@ -57,21 +58,17 @@ const END_TIMEOUT: Duration = Duration::from_secs(30);
 const END_POLL: Duration = Duration::from_millis(5);
 
 /// The engine's directory, locked exclusively.
-pub(crate) struct Dir {
-    path: PathBuf,
-    _lock: LockedDir,
-}
+pub(crate) struct Dir(LockedDir);
 
 impl Dir {
     /// Creates the directory if necessary, and locks it.
     pub(crate) fn lock(path: &Path) -> Result<Self> {
-        let lock = LockedDir::lock(path)?;
-        Ok(Dir { path: lock.path().to_owned(), _lock: lock })
+        LockedDir::lock(path).map(Dir)
     }
 
     /// The database of a generation.
     pub(crate) fn db_path(&self, generation: u64) -> PathBuf {
-        self.path.join(format!("db.{generation}"))
+        self.0.path().join(format!("db.{generation}"))
     }
 
     /// Creates the directory of a new database, marked as incomplete.
@@ -105,7 +102,7 @@ impl Dir {
         }
         let finish = || {
             copy_tree_ownership(&self.db_path(generation - 1), &path)?;
-            inherit_owner(&self.path)?;
+            inherit_owner(self.0.path())?;
             sync_tree(&path.join(JOURNAL), &|_| {})?;
             oxetcd_fs::sync_dir(&path)?;
             fs::remove_file(path.join(MAKING))?;
@@ -148,7 +145,7 @@ impl Dir {
 
     /// The generation to open; `None` if a database may be created. Removes the marked leftovers of crashes.
     pub(crate) fn current(&self) -> Result<Option<Current>> {
-        let names = engine_dir::names(&self.path)?;
+        let names = engine_dir::names(self.0.path())?;
         let numbers = names.iter().filter_map(|name| generations::number(name, "db.", ""));
         let path = |number| self.db_path(number);
         let mut leftovers = Vec::new();
@@ -162,7 +159,7 @@ impl Dir {
             // volume.
             let mut empty = leftovers.into_iter().filter(|number| self.is_complete(*number));
             empty.try_for_each(|number| self.check_format(number))?;
-            return engine_dir::refuse_other_engines(NAME, &self.path).map(|()| None);
+            return engine_dir::refuse_other_engines(NAME, self.0.path()).map(|()| None);
         };
         self.check_format(current_number)?;
         for number in leftovers.into_iter().filter(|number| *number <= current_number + 1) {
@@ -173,21 +170,11 @@ impl Dir {
     }
 
     fn temporary_path(&self, generation: u64) -> PathBuf {
-        self.path.join(format!("db.{generation}.tmp"))
+        self.0.path().join(format!("db.{generation}.tmp"))
     }
 
     fn check_format(&self, generation: u64) -> Result<()> {
-        let path = self.db_path(generation).join(FORMAT_FILE);
-        let corrupt = |what: &str| Error::Corrupt(format!("{}: {what}", path.display()));
-        match fs::read(&path) {
-            Ok(format) if FORMATS.iter().any(|known| format == known.as_bytes()) => Ok(()),
-            Ok(format) if format.starts_with(b"oxetcd sled ") => {
-                Err(corrupt("was written by a newer version"))
-            }
-            Ok(_) => Err(corrupt("does not identify an oxetcd database")),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Err(corrupt("is missing")),
-            Err(error) => Err(from_io(&error, &path)),
-        }
+        engine_dir::check_format(NAME, &self.db_path(generation).join(FORMAT_FILE), &FORMATS)
     }
 }
 
@@ -214,19 +201,12 @@ pub(crate) fn set_has_journal(path: &Path, has_journal: bool) -> io::Result<()> 
         (true, false) => FORMAT_3_WITHOUT_JOURNAL,
         (true, true) => FORMAT_3,
     };
-    write_format(path, format)
+    engine_dir::change_format(&path.join(FORMAT_FILE), format)
 }
 
 /// Records that the database at `path`, which has a valid journal, may hold values in pieces.
 pub(crate) fn set_has_pieces(path: &Path) -> io::Result<()> {
-    write_format(path, FORMAT_3)
-}
-
-fn write_format(path: &Path, format: &str) -> io::Result<()> {
-    // At most one byte changes, so the write cannot tear.
-    let mut file = OpenOptions::new().write(true).open(path.join(FORMAT_FILE))?;
-    file.write_all(format.as_bytes())?;
-    file.sync_all()
+    engine_dir::change_format(&path.join(FORMAT_FILE), FORMAT_3)
 }
 
 /// Waits until sled's threads have closed `log`, shortly after its last handle is dropped. `false` on

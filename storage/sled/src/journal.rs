@@ -11,10 +11,7 @@
 
 use crate::error::from_io;
 use bytes::{Buf, BufMut, Bytes};
-use oxetcd_storage::{
-    Error, Op, Result, Table, copy_ownership,
-    internal::{SyncedMark, engine_dir},
-};
+use oxetcd_storage::{Error, Op, Result, Table, copy_ownership, internal::SyncedMark};
 use std::{
     fs::{self, File, OpenOptions},
     io,
@@ -125,7 +122,7 @@ impl Journal {
         let renamed = fs::rename(&new.path, &self.path);
         if renamed
             .as_ref()
-            .is_err_and(|error| self.path.exists() && !engine_dir::may_have_deleted(&self.path, error))
+            .is_err_and(|error| self.path.exists() && !oxetcd_fs::may_have_deleted(&self.path, error))
         {
             return self.named(renamed);
         }

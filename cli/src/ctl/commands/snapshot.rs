@@ -14,8 +14,7 @@ use crate::{
 };
 use oxetcd_api::etcdserverpb::{MemberListRequest, StatusRequest};
 use oxetcd_client::{Client, Error as ClientError, internal::Endpoint};
-use oxetcd_datadir::{ReplaceError, Replacement};
-use oxetcd_fs::SyncPace;
+use oxetcd_fs::{ReplaceError, Replacement, SyncPace};
 use oxetcd_storage_bolt::internal::checksum::{TRAILER_BYTES, Verdict, Verifier};
 use std::{
     ffi::OsString,

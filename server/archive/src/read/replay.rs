@@ -12,6 +12,7 @@ use crate::{
 };
 use bytes::Bytes;
 use oxetcd_datadir::{Export, bump};
+use oxetcd_fs::Replacement;
 use oxetcd_lease::LeaseConfig;
 use oxetcd_machine::{Machine, meta::Applied};
 use oxetcd_mvcc::{Compaction, Progress};
@@ -53,7 +54,6 @@ pub(super) fn restore(
     let directory = output.parent().filter(|directory| *directory != Path::new("")).unwrap_or(Path::new("."));
     let work = tempfile::Builder::new().prefix(".etcdutl-restore-").tempdir_in(directory).map_err(failed)?;
     let database = work.path().join("db");
-    let snapshot = work.path().join("snapshot");
     let parts: Vec<_> = plan.parts.iter().map(Object::part).collect();
     let segments: Vec<_> = plan.segments.iter().map(Object::segment).collect();
     let mut done = 0;
@@ -67,7 +67,8 @@ pub(super) fn restore(
             Ok(())
         })
     };
-    let mut file = create(&database).map_err(failed)?;
+    let mut file =
+        File::options().write(true).create_new(true).mode(0o600).open(&database).map_err(failed)?;
     read(&parts, &mut |_, plain| file.write_all(&plain).map_err(failed))?;
     checksum::strip(&file).map_err(failed)?;
     let mut replay = Replay::open(&database, plan)?;
@@ -75,17 +76,13 @@ pub(super) fn restore(
     replay.commits.wait()?;
     bump::note_seen(&replay.machine.buffer().begin(), replay.cursor.at.revision, highest_revision);
     let export = Export::new(replay.machine.buffer().checkpoint()?)?;
-    let file = BufWriter::with_capacity(1 << 20, create(&snapshot).map_err(failed)?);
+    let snapshot = Replacement::begin_backup(output).map_err(|error| failed(error.into()))?;
+    let file = BufWriter::with_capacity(1 << 20, snapshot.file());
     let written = export.write(export.plan()?, Appender::new(Cancellable { file, store }));
     store.check_cancelled()?;
-    let file = written?.finish().map_err(failed)?.file;
-    file.get_ref().sync_all().and_then(|()| oxetcd_fs::rename(&snapshot, output)).map_err(failed)?;
+    written?.finish().map_err(failed)?;
+    snapshot.commit().map_err(|error| failed(error.into()))?;
     Ok(replay.cursor)
-}
-
-/// Creates a file that only its owner can read.
-fn create(path: &Path) -> io::Result<File> {
-    File::options().write(true).create_new(true).mode(0o600).open(path)
 }
 
 struct Replay {
@@ -193,7 +190,7 @@ impl Commits {
 
 /// A file whose writes fail once the store is cancelled.
 struct Cancellable<'a> {
-    file: BufWriter<File>,
+    file: BufWriter<&'a File>,
     store: &'a Store,
 }
 

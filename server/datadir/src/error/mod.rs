@@ -1,13 +1,12 @@
 //! The errors of this crate. Messages that etcdutl also prints are etcd's, byte for byte.
 
-mod file;
 mod migrate;
 
-pub use file::{OwnershipError, ReplaceError};
 pub use migrate::MigrateError;
 
-use file::{decimal, reason};
 use oxetcd_consensus::{SnapError, WalError};
+use oxetcd_fs::ReplaceError;
+use oxetcd_gotext::os::error_text;
 use oxetcd_storage::Error as StorageError;
 use oxetcd_storage_bolt::{Error as BoltError, ExportError};
 use oxetcd_v2::DecodeError as V2Error;
@@ -98,7 +97,7 @@ pub enum DatadirError {
     /// An engine's directory cannot be copied for reading.
     #[error(
         "cannot copy {} to {} for reading: {}; set TMPDIR to a directory with enough free space",
-        .path.display(), std::env::temp_dir().display(), reason(.source)
+        .path.display(), std::env::temp_dir().display(), error_text(.source)
     )]
     Copy {
         /// The file or directory.
@@ -170,7 +169,7 @@ pub enum DatadirError {
         source: V2Error,
     },
     /// A required file or directory is missing or inaccessible.
-    #[error("stat {}: {}", .path.display(), reason(.source))]
+    #[error("stat {}: {}", .path.display(), error_text(.source))]
     Stat {
         /// The file or directory.
         path: PathBuf,
@@ -178,7 +177,7 @@ pub enum DatadirError {
         source: io::Error,
     },
     /// A file or directory cannot be created.
-    #[error("cannot create {}: {}", .path.display(), reason(.source))]
+    #[error("cannot create {}: {}", .path.display(), error_text(.source))]
     Create {
         /// The file or directory.
         path: PathBuf,
@@ -186,7 +185,7 @@ pub enum DatadirError {
         source: io::Error,
     },
     /// A file or directory cannot be read.
-    #[error("cannot read {}: {}", .path.display(), reason(.source))]
+    #[error("cannot read {}: {}", .path.display(), error_text(.source))]
     Read {
         /// The file or directory.
         path: PathBuf,
@@ -258,7 +257,7 @@ pub enum DatadirError {
         wal_dir: PathBuf,
     },
     /// The snapshot to restore cannot be read.
-    #[error("open {}: {}", .path.display(), reason(.source))]
+    #[error("open {}: {}", .path.display(), error_text(.source))]
     OpenSnapshot {
         /// The file or directory.
         path: PathBuf,
@@ -403,4 +402,19 @@ impl<E: Into<DatadirError>> From<ExportError<E>> for DatadirError {
             ExportError::Bolt(error) => error.into(),
         }
     }
+}
+
+/// The owner or mode of a file could not be set.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot give {} to its owner {uid}:{gid}: {}", .path.display(), error_text(.source))]
+pub struct OwnershipError {
+    pub(crate) path: PathBuf,
+    pub(crate) uid: u32,
+    pub(crate) gid: u32,
+    pub(crate) source: io::Error,
+}
+
+/// Bytes as Go prints them: decimal numbers separated by spaces.
+fn decimal(bytes: &[u8]) -> String {
+    bytes.iter().map(u8::to_string).collect::<Vec<_>>().join(" ")
 }

@@ -37,7 +37,7 @@ fn is_leftover(name: &str, path: &Path) -> bool {
     }
     let is_etcd_defragmentation = is_numbered(name, "db.tmp.", 1);
     let is_snapshot_of_earlier_release = is_numbered(name, "tmp", 2);
-    (is_etcd_defragmentation || is_snapshot_of_earlier_release) && !oxetcd_datadir::is_foreign(path)
+    (is_etcd_defragmentation || is_snapshot_of_earlier_release) && !oxetcd_fs::is_foreign(path)
 }
 
 /// Whether `name` is `TERM-INDEX.snap.tmp`, under which a raft snapshot is written before it replaces a file.

@@ -14,7 +14,8 @@
 use super::{HeldDir, install};
 use crate::{DataError, FatalError};
 use oxetcd_consensus::{Disk, Wal, WalOptions};
-use oxetcd_datadir::{Database, Export, FileAccess, replace_file, reserve_bytes};
+use oxetcd_datadir::{Database, Export, replace_file, reserve_bytes};
+use oxetcd_fs::FileAccess;
 use oxetcd_machine::meta;
 use oxetcd_storage::{Buffer, Checkpoint, Error, Result as Stored, Table, Visit};
 use std::{

@@ -13,10 +13,8 @@
 //!   old file is closed, or else at the next open.
 
 use crate::LockedFile;
-use oxetcd_storage::{
-    copy_ownership,
-    internal::{engine_dir, if_exists},
-};
+use oxetcd_fs::{copy_ownership, keep_pending, may_have_deleted, pending_path, rename_open};
+use oxetcd_storage::internal::if_exists;
 use parking_lot::Mutex;
 use std::{
     collections::HashSet,
@@ -97,11 +95,9 @@ impl Name {
         let target = self.target();
         let (error, may_be_deleted) = match keep_foreign(&target, &old_metadata) {
             Err(error) => (error, false),
-            Ok(()) => match rename(from, &target, new) {
+            Ok(()) => match rename_open(new.file(), from, &target) {
                 Ok(()) => return Ok(true),
-                Err(error) => {
-                    (cannot_replace(&target, &error), engine_dir::may_have_deleted(&target, &error))
-                }
+                Err(error) => (cannot_replace(&target, &error), may_have_deleted(&target, &error)),
             },
         };
         // The rename has failed. Find out whether the old file is still where the next open would look.
@@ -114,7 +110,7 @@ impl Name {
         }
         // The old file is gone, or may vanish when it is closed. Give the new file a name that the next open
         // recognizes, and that is not cleaned up as temporary.
-        let pending = engine_dir::keep_pending(from, &target);
+        let pending = keep_pending(from, &target);
         // SMB refuses only a rename over an open file, so it allows this one. If this one has failed too, on
         // a local file system, some policy forbids all renames, and the old file was never in danger.
         let is_refused_locally = pending == from && !oxetcd_fs::is_on_smb(&target);
@@ -142,12 +138,12 @@ impl Name {
         let _renaming = NAMES.lock();
         let target = self.target();
         // Another thread may have finished the rename, or another program may have removed the file.
-        if is_at(file, &from) {
+        if file.is_at(&from).unwrap_or(false) {
             if self.is_superseded() {
                 fs::remove_file(&from)?;
             } else {
                 keep_foreign(&target, &file.file().metadata()?)?;
-                rename(&from, &target, file).map_err(|error| cannot_replace(&target, &error))?;
+                rename_open(file.file(), &from, &target).map_err(|error| cannot_replace(&target, &error))?;
                 tracing::info!(path = %target.display(), "the database has its name again");
             }
         }
@@ -161,7 +157,7 @@ impl Name {
     /// see `remove_original`. The rename is not synced here. Opening syncs the directory before any commit.
     pub(super) fn recover(path: &Path) -> io::Result<()> {
         let target = resolve(path);
-        let pending = engine_dir::pending_path(&target);
+        let pending = pending_path(&target);
         if !pending.is_file() {
             return Ok(());
         }
@@ -215,12 +211,12 @@ impl Name {
             copy_ownership(old, new.file())?;
         }
         let names = NAMES.lock();
-        if let Err(error) = rename(from, &target, new) {
+        if let Err(error) = rename_open(new.file(), from, &target) {
             let is_gone = matches!(target.try_exists(), Ok(false));
-            let has_removed_old = old.is_some() && (is_gone || engine_dir::may_have_deleted(&target, &error));
+            let has_removed_old = old.is_some() && (is_gone || may_have_deleted(&target, &error));
             let error = cannot_replace(&target, &error);
             // The new file needs a name of its own, because the caller may remove `from` after a success.
-            let pending = has_removed_old.then(|| engine_dir::keep_pending(from, &target));
+            let pending = has_removed_old.then(|| keep_pending(from, &target));
             let Some(pending) = pending.filter(|pending| pending != from) else { return Err(error) };
             if !is_gone && !remove_original(&target, &pending) {
                 return Err(error);
@@ -306,11 +302,6 @@ fn keep_foreign(target: &Path, own: &Metadata) -> io::Result<()> {
     Ok(())
 }
 
-/// Renames `file`. NFS may report an error for a rename that it has done, if it had to repeat the request.
-fn rename(from: &Path, to: &Path, file: &LockedFile) -> io::Result<()> {
-    fs::rename(from, to).or_else(|error| if is_at(file, to) { Ok(()) } else { Err(error) })
-}
-
 /// Removes a `target` that a failed rename may have marked for deletion. Returns whether it is certain to
 /// disappear. If it is not, the next open would prefer it to `pending`, so the engine must stay on the old
 /// file, and both files are kept.
@@ -328,10 +319,6 @@ fn cannot_replace(path: &Path, error: &io::Error) -> io::Error {
         _ => error.to_string(),
     };
     io::Error::new(error.kind(), format!("cannot replace {}: {cause}", path.display()))
-}
-
-fn is_at(file: &LockedFile, path: &Path) -> bool {
-    file.is_at(path).unwrap_or(false)
 }
 
 fn parent(path: &Path) -> &Path {

@@ -3,14 +3,15 @@
 //! Root often runs a tool on a member's data. If the new files belonged to root, the member could not open
 //! them.
 
+use rustix::fs::{Mode, OFlags};
 use std::{
     collections::BTreeMap,
     ffi::OsStr,
-    fs::{self, File, Metadata, OpenOptions},
+    fs::{self, File, Metadata},
     io,
     os::unix::{
         ffi::OsStrExt,
-        fs::{MetadataExt, OpenOptionsExt, PermissionsExt, fchown, lchown},
+        fs::{MetadataExt, PermissionsExt, fchown, lchown},
     },
     path::Path,
 };
@@ -60,11 +61,16 @@ impl Ownership {
     /// # Errors
     /// As [`Ownership::apply`], and when `path` is a symbolic link or cannot be opened.
     pub fn apply_at(self, path: &Path) -> io::Result<()> {
-        let file =
-            OpenOptions::new().read(true).custom_flags(libc::O_NOFOLLOW | libc::O_NONBLOCK).open(path)?;
+        let file = open_entry(path)?;
         let metadata = file.metadata()?;
         if metadata.is_dir() || metadata.nlink() == 1 { self.apply(&file) } else { Ok(()) }
     }
+}
+
+/// Opens a directory entry for reading, without following a link or waiting for a pipe.
+pub(crate) fn open_entry(path: &Path) -> io::Result<File> {
+    let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
+    Ok(rustix::fs::open(path, flags, Mode::empty())?.into())
 }
 
 /// A name or path without its digits. Engines number their files, so it is the same for a file and its
@@ -152,3 +158,56 @@ fn if_permitted(result: io::Result<()>) -> io::Result<()> {
         result => result,
     }
 }
+
+/// A file's owner, group, mode, ACL and SELinux label, which its successor inherits.
+#[derive(Clone, Debug)]
+pub struct FileAccess {
+    ownership: Ownership,
+    /// The extended attributes that control access, where the file system supports them.
+    attributes: Vec<(&'static str, Vec<u8>)>,
+}
+
+impl FileAccess {
+    /// Those of the file at `path`, which has `metadata`.
+    pub fn of(path: &Path, metadata: &Metadata) -> Self {
+        let names = ["system.posix_acl_access", "security.selinux"].into_iter();
+        let attributes = names.filter_map(|name| Some((name, attribute(path, name)?))).collect();
+        FileAccess { ownership: Ownership::of(metadata), attributes }
+    }
+
+    /// Clears the `bits` of the mode.
+    pub(crate) fn without(mut self, bits: u32) -> Self {
+        self.ownership.mode &= !bits;
+        self
+    }
+
+    /// Sets them on `file`, as far as the process may.
+    pub fn apply(&self, file: &File) {
+        for (name, value) in &self.attributes {
+            set_attribute(file, name, value);
+        }
+        // Only root may change the owner, and some file systems have none. Neither is a reason to fail a
+        // backup.
+        let _ = self.ownership.apply(file);
+    }
+}
+
+#[cfg(target_os = "linux")]
+fn attribute(path: &Path, name: &str) -> Option<Vec<u8>> {
+    let mut value = vec![0_u8; 64 << 10];
+    let length = rustix::fs::getxattr(path, name, &mut value[..]).ok()?;
+    Some(value[..length].to_vec())
+}
+
+#[cfg(target_os = "linux")]
+fn set_attribute(file: &File, name: &str, value: &[u8]) {
+    let _ = rustix::fs::fsetxattr(file, name, value, rustix::fs::XattrFlags::empty());
+}
+
+#[cfg(not(target_os = "linux"))]
+fn attribute(_path: &Path, _name: &str) -> Option<Vec<u8>> {
+    None
+}
+
+#[cfg(not(target_os = "linux"))]
+fn set_attribute(_file: &File, _name: &str, _value: &[u8]) {}

@@ -1,4 +1,4 @@
-//! Atomic replacement of a file: the new one is written beside it, synced and renamed.
+//! Atomic replacement of a database or a backup: the new one is written beside it, synced and renamed.
 //!
 //! * The old file is never written, so its readers and its hard links keep their contents.
 //! * A symbolic link stays, and the file that it names is replaced.
@@ -8,16 +8,22 @@
 //!   names it.
 //! * In a shared directory such as `/tmp`, another user's file or link is replaced without any of that:
 //!   anybody could have put it there.
+//!
+//! An engine that goes on writing to its new file cannot stop after a failed rename. It builds its own recovery
+//! from [`rename_open`], [`may_have_deleted`] and [`keep_pending`].
 
-use crate::{DatadirError, ReplaceError, dirs::is_mount_point};
-use oxetcd_fs::sync_name;
-use oxetcd_storage::internal::{Ownership, engine_dir};
+use crate::{
+    durable::sync_name,
+    ownership::{FileAccess, open_entry},
+    volume::{is_mount_point, is_on_smb},
+};
 use rustix::{
-    fs::{FlockOperation, Mode, OFlags, flock},
+    fs::{FlockOperation, flock},
     io::Errno,
     process::geteuid,
 };
 use std::{
+    error::Error as _,
     ffi::OsString,
     fs::{self, File, Metadata},
     io::{self, Read},
@@ -53,6 +59,14 @@ impl Replacement {
         Replacement::begin(path, "", ".part", 0o007)
     }
 
+    /// Begins a database, in `tmp-<file name>`. A member removes a leftover `member/snap/tmp-db` at startup.
+    ///
+    /// # Errors
+    /// As [`Replacement::begin_backup`].
+    pub fn begin_database(path: &Path) -> Result<Self, ReplaceError> {
+        Replacement::begin(path, "tmp-", "", 0)
+    }
+
     /// Creates the temporary file `<prefix><file name><suffix>` beside `path`, removing one left by a killed
     /// process. A file of that name which is no database stays, and the name gets the further suffix
     /// `.oxetcd`. The bits of `umask` are not inherited.
@@ -75,9 +89,7 @@ impl Replacement {
             Err(source) => return Err(ReplaceError::Open { path: temporary, source }),
         };
         if let Some(old) = old {
-            let mut access = FileAccess::of(&target, &old);
-            access.ownership.mode &= !umask;
-            access.apply(&file);
+            FileAccess::of(&target, &old).without(umask).apply(&file);
         }
         Ok(Replacement { file, temporary, target, is_only_copy: false })
     }
@@ -102,6 +114,9 @@ impl Replacement {
         // The contents are synced before the rename. Otherwise a power cut could leave an incomplete file
         // under the final name.
         self.file.sync_all().map_err(unsynced)?;
+        // Readers may open the file as soon as it has its name, and writers only once that is durable. The lock
+        // was exclusive because on SMB a shared one forbids even its holder to write.
+        let _ = flock(&self.file, FlockOperation::NonBlockingLockShared);
         // Without working file locks, another process may have put its own, incomplete file under the
         // temporary name.
         if !is_at(&self.file, &self.temporary) {
@@ -112,17 +127,15 @@ impl Replacement {
         let renamed = if self.target.is_dir() {
             Err(Errno::EXIST.into())
         } else {
-            fs::rename(&self.temporary, &self.target)
+            rename_open(&self.file, &self.temporary, &self.target)
         };
-        // NFS may report an error for a rename that it has done.
-        if let Some(source) = renamed.err().filter(|_| !is_at(&self.file, &self.target)) {
+        if let Err(source) = renamed {
             let to = self.target.clone();
             // An SMB share can delete the old file and then fail the rename. The new file is then the only
             // copy, and must not be removed on drop.
-            self.is_only_copy =
-                had_old && (to.symlink_metadata().is_err() || engine_dir::may_have_deleted(&to, &source));
+            self.is_only_copy = had_old && (to.symlink_metadata().is_err() || may_have_deleted(&to, &source));
             if self.is_only_copy {
-                let kept = engine_dir::keep_pending(&self.temporary, &to);
+                let kept = keep_pending(&self.temporary, &to);
                 return Err(ReplaceError::Pending { kept, to, source });
             }
             return Err(ReplaceError::Rename { from: self.temporary.clone(), to, source });
@@ -139,30 +152,6 @@ impl Drop for Replacement {
         // Unlocks explicitly: closing does not release the lock while a forked child has the descriptor.
         let _ = flock(&self.file, FlockOperation::Unlock);
     }
-}
-
-/// Atomically and durably replaces the database file at `path` with what `write` writes. Links, owner and
-/// mode are preserved as by [`Replacement`].
-///
-/// # Errors
-/// The errors of `write` or the file system. The old file is left unchanged, except as by
-/// [`ReplaceError::Pending`].
-pub fn replace_file(
-    path: &Path,
-    write: impl FnOnce(&File) -> Result<(), DatadirError>,
-) -> Result<(), DatadirError> {
-    write_and_commit(path, write)
-        .map_err(|error| DatadirError::Write { path: path.to_owned(), source: Box::new(error) })
-}
-
-pub(crate) fn write_and_commit<E: From<ReplaceError>>(
-    path: &Path,
-    write: impl FnOnce(&File) -> Result<(), E>,
-) -> Result<(), E> {
-    // With this prefix, the server removes a leftover `member/snap/tmp-db` at startup.
-    let new = Replacement::begin(path, "tmp-", "", 0)?;
-    write(new.file())?;
-    Ok(new.commit()?)
 }
 
 /// Follows symbolic links. Returns the path to replace and, if it is a regular file to inherit from, its
@@ -206,8 +195,7 @@ fn create(path: &Path) -> io::Result<File> {
         Err(Errno::WOULDBLOCK) => Err(io::Error::from(Errno::WOULDBLOCK)),
         _ => Ok(()),
     };
-    let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
-    let stale = rustix::fs::open(path, flags, Mode::empty()).map(File::from).ok();
+    let stale = open_entry(path).ok();
     stale.as_ref().map_or(Ok(()), lock)?;
     match fs::remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
@@ -223,48 +211,105 @@ fn is_at(file: &File, path: &Path) -> bool {
     matches!((file.metadata().map(id), path.symlink_metadata().map(id)), (Ok(open), Ok(named)) if open == named)
 }
 
-/// A file's owner, group, mode, ACL and SELinux label, which its successor inherits.
-#[derive(Clone, Debug)]
-pub struct FileAccess {
-    ownership: Ownership,
-    /// The extended attributes that control access, where the file system supports them.
-    attributes: Vec<(&'static str, Vec<u8>)>,
+/// Renames the open `file` at `from`, without a sync. NFS may report an error for a rename that it has done, if
+/// it had to repeat the request.
+///
+/// # Errors
+/// When `file` is not at `to` afterwards.
+pub fn rename_open(file: &File, from: &Path, to: &Path) -> io::Result<()> {
+    fs::rename(from, to).or_else(|error| if is_at(file, to) { Ok(()) } else { Err(error) })
 }
 
-impl FileAccess {
-    pub(crate) fn of(path: &Path, metadata: &Metadata) -> Self {
-        let names = ["system.posix_acl_access", "security.selinux"].into_iter();
-        let attributes = names.filter_map(|name| Some((name, attribute(path, name)?))).collect();
-        FileAccess { ownership: Ownership::of(metadata), attributes }
+/// Where a finished copy is kept if it cannot be renamed to `target`, and the original there is gone.
+pub fn pending_path(target: &Path) -> PathBuf {
+    let mut path = target.as_os_str().to_owned();
+    path.push(".pending-rename");
+    path.into()
+}
+
+/// Renames the finished `copy` to the [`pending_path`] of `target`, unless that is taken. Returns the path
+/// that it has afterwards.
+pub fn keep_pending(copy: &Path, target: &Path) -> PathBuf {
+    let pending = pending_path(target);
+    let is_renamed = pending.symlink_metadata().is_err() && fs::rename(copy, &pending).is_ok();
+    if is_renamed { pending } else { copy.to_owned() }
+}
+
+/// Whether a rename that has failed with `error` may have deleted its `target`, even if that is still
+/// visible.
+///
+/// An SMB server refuses a rename over an open file with `EACCES`. The client then deletes the target, which
+/// takes effect only when the file is closed.
+pub fn may_have_deleted(target: &Path, error: &io::Error) -> bool {
+    error.raw_os_error() == Some(Errno::ACCESS.raw_os_error()) || is_on_smb(target)
+}
+
+/// Why a file was not replaced.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum ReplaceError {
+    /// The file is a mount point.
+    #[error("{} is a mount point and cannot be replaced: mount its directory instead", .0.display())]
+    MountPoint(PathBuf),
+    /// The file is open on an SMB share, where a rename over it would delete it.
+    #[error("{} is on an SMB share, where it cannot be replaced safely: copy the data to a local file system", .0.display())]
+    Smb(PathBuf),
+    /// Another process is replacing the same file.
+    #[error("{} is being written by another process", .0.display())]
+    Busy(PathBuf),
+    /// The temporary file cannot be created.
+    #[error("could not open {0} (open {0}: {1})", .path.display(), reason(.source))]
+    Open {
+        /// Its path.
+        path: PathBuf,
+        /// The cause.
+        source: io::Error,
+    },
+    /// The new file or its name cannot be synced.
+    #[error("could not fsync {}: {}", .path.display(), reason(.source))]
+    Sync {
+        /// Its path.
+        path: PathBuf,
+        /// The cause.
+        source: io::Error,
+    },
+    /// The new file cannot be renamed.
+    #[error("could not rename {0} to {1} (rename {0} {1}: {2})", .from.display(), .to.display(), reason(.source))]
+    Rename {
+        /// The temporary file.
+        from: PathBuf,
+        /// The file to replace.
+        to: PathBuf,
+        /// The cause.
+        source: io::Error,
+    },
+    /// The rename has failed, and may have removed the old file. An SMB share does that if the old file is
+    /// open.
+    #[error(
+        "could not replace {0} ({2}), and the file system may have removed it, as SMB shares do; rename the complete new file {1} to {0}",
+        .to.display(), .kept.display(), reason(.source)
+    )]
+    Pending {
+        /// The new file.
+        kept: PathBuf,
+        /// The file to replace.
+        to: PathBuf,
+        /// The cause.
+        source: io::Error,
+    },
+}
+
+impl From<ReplaceError> for io::Error {
+    fn from(error: ReplaceError) -> Self {
+        let cause = error.source().and_then(|cause| cause.downcast_ref::<io::Error>());
+        io::Error::new(cause.map_or(io::ErrorKind::Other, io::Error::kind), error)
     }
-
-    /// Sets them on `file`, as far as the process may.
-    pub fn apply(&self, file: &File) {
-        for (name, value) in &self.attributes {
-            set_attribute(file, name, value);
-        }
-        // Only root may change the owner, and some file systems have none. Neither is a reason to fail a
-        // backup.
-        let _ = self.ownership.apply(file);
-    }
 }
 
-#[cfg(target_os = "linux")]
-fn attribute(path: &Path, name: &str) -> Option<Vec<u8>> {
-    let mut value = vec![0_u8; 64 << 10];
-    let length = rustix::fs::getxattr(path, name, &mut value[..]).ok()?;
-    Some(value[..length].to_vec())
+/// An OS error in lower case and without its number, as Go prints it.
+fn reason(error: &io::Error) -> String {
+    let text = error.to_string();
+    let text = text.split(" (os error").next().unwrap_or_default();
+    let mut chars = text.chars();
+    chars.next().map(|first| first.to_lowercase().chain(chars).collect()).unwrap_or_default()
 }
-
-#[cfg(target_os = "linux")]
-fn set_attribute(file: &File, name: &str, value: &[u8]) {
-    let _ = rustix::fs::fsetxattr(file, name, value, rustix::fs::XattrFlags::empty());
-}
-
-#[cfg(not(target_os = "linux"))]
-fn attribute(_path: &Path, _name: &str) -> Option<Vec<u8>> {
-    None
-}
-
-#[cfg(not(target_os = "linux"))]
-fn set_attribute(_file: &File, _name: &str, _value: &[u8]) {}
