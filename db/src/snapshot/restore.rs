@@ -5,7 +5,10 @@ use crate::{Error, Result, meta};
 use oxetcd_storage::{Batch, Durability, Engine, Table};
 use oxetcd_storage_bolt::{
     Reader,
-    internal::checksum::{self, Verdict},
+    internal::{
+        checksum::{self, Verdict},
+        import,
+    },
 };
 use std::{
     io::{self, ErrorKind},
@@ -13,40 +16,19 @@ use std::{
     path::Path,
 };
 
-/// Bytes of records in one commit.
-const BATCH_BYTES: usize = 4 << 20;
-
 /// The copy takes several commits. The first sets a marker and the last deletes it, so that a part never
 /// opens as the whole.
 pub(crate) fn restore(path: &Path, engine: &dyn Engine) -> Result<()> {
     check_empty(engine)?;
     let reader = open_verified(path).map_err(|error| failed(path, error))?;
-    let unreadable = |error| failed(path, from_bolt(error));
-    let mut batch = Batch::new();
-    let mut batch_bytes = 0;
-    batch.put(Table::Meta, meta::RESTORING, "1");
-    for table in Table::ALL {
-        let bucket = table.name().as_bytes();
-        // Older releases of etcd lack some.
-        if !reader.has_bucket(bucket).map_err(unreadable)? {
-            continue;
-        }
-        let mut committed = Ok(());
-        let mut put = |key: &[u8], value: &[u8]| {
-            batch.put(table, key.to_vec(), value.to_vec());
-            batch_bytes += key.len() + value.len();
-            if batch_bytes >= BATCH_BYTES {
-                committed = engine.commit(&std::mem::take(&mut batch), Durability::Synced);
-                batch_bytes = 0;
-            }
-            if committed.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
-        };
+    engine.commit(Batch::new().put(Table::Meta, meta::RESTORING, "1"), Durability::Synced)?;
+    import(engine, |table, visit| {
+        let copy = &mut |key: &[u8], value: &[u8]| copy_record(table, key, value, visit);
         reader
-            .scan(bucket, b"", |key, value| copy_record(table, key, value, &mut put))
-            .map_err(unreadable)?;
-        committed?;
-    }
-    Ok(engine.commit(batch.delete(Table::Meta, meta::RESTORING), Durability::Synced)?)
+            .scan_if_present(table.name().as_bytes(), b"", copy)
+            .map_err(|error| failed(path, from_bolt(error)))
+    })?;
+    Ok(engine.commit(Batch::new().delete(Table::Meta, meta::RESTORING), Durability::Synced)?)
 }
 
 fn check_empty(engine: &dyn Engine) -> Result<()> {

@@ -4,9 +4,9 @@
 //! an engine. Small tables are edited in memory; the key table may be large, so it only accepts one appended
 //! record.
 
-use crate::{DatadirError, import::BatchWriter, replace_file};
+use crate::{DatadirError, replace_file};
 use oxetcd_storage::{Engine, Table};
-use oxetcd_storage_bolt::{Error, Reader, Visit, plan, write};
+use oxetcd_storage_bolt::{Error, Reader, Visit, internal::import, plan, write};
 use std::{collections::BTreeMap, ops::ControlFlow, path::Path};
 
 /// Records of a small table.
@@ -42,7 +42,7 @@ impl<'a> Altered<'a> {
     pub fn table(&mut self, table: Table) -> Result<&mut Records, Error> {
         if !self.tables.contains_key(table.name()) {
             let mut records = Records::new();
-            self.scan_file(table.name().as_bytes(), &mut |key, value| {
+            self.reader.scan_if_present(table.name().as_bytes(), b"", &mut |key, value| {
                 records.insert(key.to_vec(), value.to_vec());
                 ControlFlow::Continue(())
             })?;
@@ -74,8 +74,8 @@ impl<'a> Altered<'a> {
         progress: &mut Progress<'_>,
     ) -> Result<(), DatadirError> {
         replace_file(path, |file| {
-            let layout = plan(&self.buckets, |at, visit| self.scan(at, &mut |_| {}, visit))?;
-            write(&self.buckets, layout, file, |at, visit| self.scan(at, progress, visit))?;
+            let layout = plan(&self.buckets, |at, visit| self.scan(&self.buckets[at], &mut |_| {}, visit))?;
+            write(&self.buckets, layout, file, |at, visit| self.scan(&self.buckets[at], progress, visit))?;
             if is_ours {
                 oxetcd_storage_bolt::internal::sign(file)?;
             }
@@ -88,19 +88,7 @@ impl<'a> Altered<'a> {
     /// # Errors
     /// When the file is damaged, or the engine fails.
     pub fn copy_into(&self, engine: &dyn Engine, progress: &mut Progress<'_>) -> Result<(), DatadirError> {
-        let mut copy = BatchWriter::new(engine);
-        for table in Table::ALL {
-            let name = table.name().as_bytes();
-            let Some(at) = self.buckets.iter().position(|bucket| bucket == name) else { continue };
-            let mut done = Ok(());
-            let scanned = self.scan(at, progress, &mut |key, value| {
-                done = copy.put(table, key, value);
-                if done.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
-            });
-            scanned?;
-            done.and_then(|()| copy.commit())?;
-        }
-        Ok(())
+        import(engine, |table, visit| Ok(self.scan(table.name().as_bytes(), progress, visit)?))
     }
 
     /// Visits all records, table by table and in key order, until the visitor breaks.
@@ -113,10 +101,8 @@ impl<'a> Altered<'a> {
         mut visit: impl FnMut(Table, &[u8], &[u8]) -> ControlFlow<B>,
     ) -> Result<ControlFlow<B>, DatadirError> {
         for table in Table::ALL {
-            let name = table.name().as_bytes();
-            let Some(at) = self.buckets.iter().position(|bucket| bucket == name) else { continue };
             let mut broken = None;
-            self.scan(at, progress, &mut |key, value| {
+            self.scan(table.name().as_bytes(), progress, &mut |key, value| {
                 visit(table, key, value).map_break(|b| broken = Some(b))
             })?;
             if let Some(broken) = broken {
@@ -126,15 +112,14 @@ impl<'a> Altered<'a> {
         Ok(ControlFlow::Continue(()))
     }
 
-    fn scan(&self, at: usize, progress: &mut Progress<'_>, visit: &mut Visit<'_>) -> Result<(), Error> {
-        let bucket = &self.buckets[at];
+    fn scan(&self, bucket: &[u8], progress: &mut Progress<'_>, visit: &mut Visit<'_>) -> Result<(), Error> {
         let changed = std::str::from_utf8(bucket).ok().and_then(|name| self.tables.get(name));
         if let Some(records) = changed {
             let _ = records.iter().try_for_each(|(key, value)| visit(key, value));
             return Ok(());
         }
         let mut stopped = false;
-        self.scan_file(bucket, &mut |key, value| {
+        self.reader.scan_if_present(bucket, b"", &mut |key, value| {
             progress((key.len() + value.len()) as u64);
             let next = visit(key, value);
             stopped = next.is_break();
@@ -146,13 +131,5 @@ impl<'a> Altered<'a> {
             let _ = visit(key, record);
         }
         Ok(())
-    }
-
-    /// Visits the unmodified records of a bucket. A missing bucket counts as empty.
-    fn scan_file(&self, bucket: &[u8], visit: &mut Visit<'_>) -> Result<(), Error> {
-        if !self.reader.has_bucket(bucket)? {
-            return Ok(());
-        }
-        self.reader.scan(bucket, b"", visit)
     }
 }

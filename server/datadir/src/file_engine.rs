@@ -14,11 +14,7 @@ impl FileEngine {
     }
 
     fn visit(&self, table: Table, from: &[u8], visit: &mut Visit<'_>) -> Result<()> {
-        let bucket = table.name().as_bytes();
-        if !self.0.has_bucket(bucket).map_err(failed)? {
-            return Ok(());
-        }
-        self.0.scan(bucket, from, visit).map_err(failed)
+        self.0.scan_if_present(table.name().as_bytes(), from, visit).map_err(failed)
     }
 }
 

@@ -17,11 +17,11 @@
 // high-water mark is the number of pages in use. A file may be longer: bbolt grows it in steps, and a saved
 // snapshot ends with a checksum (`has_trailer`).
 
+mod bulk;
 mod check;
 mod checksum;
 mod engine;
 mod error;
-mod export;
 mod format;
 mod meta;
 mod page;
@@ -35,10 +35,10 @@ mod tree;
 mod walk;
 mod writer;
 
+pub use bulk::{Visit, plan, write};
 pub use check::Report;
 pub use engine::{Bolt, ReadOnlyBolt};
 pub use error::{Error, ExportError, Result};
-pub use export::{Visit, plan, write};
 pub use format::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
 pub use plan::{Layout, Plan};
 pub use reader::Reader;
@@ -49,6 +49,7 @@ pub use writer::{SeekWriter, Writer};
 #[doc(hidden)]
 pub mod internal {
     pub use crate::{
+        bulk::import,
         checksum::{TRAILER_BYTES, has_trailer},
         meta::sign,
     };

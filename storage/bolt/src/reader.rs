@@ -1,7 +1,7 @@
 //! The reader: buckets, lookups and scans over an untrusted file.
 
 use crate::{
-    Error, LockedFile, ReadAt, Result,
+    Error, LockedFile, ReadAt, Result, Visit,
     format::{BUCKET_BYTES, u64_at},
     meta::Meta,
     page::{Bounds, Page},
@@ -133,6 +133,18 @@ impl<S: ReadAt> Reader<S> {
             }
         }
         Ok(())
+    }
+
+    /// As [`Reader::scan`], but a missing bucket is empty. The files of older releases of etcd lack some.
+    ///
+    /// # Errors
+    /// When a page cannot be read or is damaged.
+    #[doc(hidden)]
+    pub fn scan_if_present(&self, bucket: &[u8], from: &[u8], visit: &mut Visit<'_>) -> Result<()> {
+        match self.scan(bucket, from, visit) {
+            Err(Error::NoBucket(_)) => Ok(()),
+            done => done,
+        }
     }
 
     pub(crate) fn source(&self) -> &S {

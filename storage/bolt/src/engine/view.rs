@@ -12,7 +12,7 @@ use super::{
     store::Store,
 };
 use crate::{
-    Error, LockedFile, Reader, Result,
+    LockedFile, Reader, Result,
     format::precedes,
     meta::Meta,
     reader::{bucket_root, plain_record},
@@ -90,10 +90,7 @@ impl View {
 
     /// Visits a table's records from `from` on; none if there is no such bucket.
     pub(super) fn visit(&self, table: Table, from: &[u8], visit: &mut Visit<'_>) -> Result<()> {
-        match self.reader().scan(table.name().as_bytes(), from, visit) {
-            Err(Error::NoBucket(_)) => Ok(()),
-            done => done,
-        }
+        self.reader().scan_if_present(table.name().as_bytes(), from, visit)
     }
 
     /// As [`View::visit`], for the records before `to`.

@@ -1,4 +1,5 @@
-//! Two-pass export of records from a scan callback, as used for engine snapshots.
+//! The two directions of a snapshot: [`plan()`] and [`write()`] export records to a file in two passes, and
+//! [`import`] fills an engine. Both take the records from a scan callback, which may change or skip some.
 //!
 //! ```
 //! use oxetcd_storage_bolt::{plan, write, Reader, Visit};
@@ -14,7 +15,15 @@
 //! ```
 
 use crate::{ExportError, Layout, Plan, Result, Writer};
+use bytes::Bytes;
+use oxetcd_limits::{CodePath, Limit};
+use oxetcd_storage::{Batch, Durability, Engine, Table};
 use std::{io::Write, ops::ControlFlow};
+
+/// An import commits a batch when its records reach this size.
+const BATCH_BYTES: usize = 8 << 20;
+/// Maximum records per batch, since small records have a large memory overhead.
+const BATCH_RECORDS: usize = 32 << 10;
 
 /// Visitor that a scan calls with each record, keys ascending, until it breaks.
 pub type Visit<'a> = dyn FnMut(&[u8], &[u8]) -> ControlFlow<()> + 'a;
@@ -70,4 +79,37 @@ fn run<E>(
     })
     .map_err(ExportError::Scan)?;
     Ok(outcome?)
+}
+
+/// Puts the records that `scan` visits for each table into `engine`, in batches of bounded size. It does not
+/// sync.
+///
+/// # Errors
+/// When the scan or the engine fails.
+pub fn import<E: From<oxetcd_storage::Error>>(
+    engine: &dyn Engine,
+    mut scan: impl FnMut(Table, &mut Visit<'_>) -> Result<(), E>,
+) -> Result<(), E> {
+    for table in Table::ALL {
+        let mut batch = Batch::new();
+        let mut bytes = 0;
+        let mut committed = Ok(());
+        scan(table, &mut |key, value| {
+            // One allocation for both.
+            let mut record = Bytes::from([key, value].concat());
+            bytes += record.len();
+            batch.put(table, record.split_to(key.len()), record);
+            if bytes >= BATCH_BYTES || batch.ops().len() >= Limit::ImportBatchRecords.cap(BATCH_RECORDS) {
+                CodePath::ImportInBatches.taken();
+                committed = engine.commit(&std::mem::take(&mut batch), Durability::Buffered);
+                bytes = 0;
+            }
+            if committed.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        })?;
+        committed?;
+        if !batch.is_empty() {
+            engine.commit(&batch, Durability::Buffered)?;
+        }
+    }
+    Ok(())
 }
