@@ -228,15 +228,12 @@ fn home() -> Result<PathBuf, Failure> {
     home.ok_or_else(|| bad_args("a context needs the home directory; set HOME to its absolute path"))
 }
 
-/// Reads a password file, without its byte order mark and its line ending.
+/// Reads a password file, without its byte order mark and its blank lines.
 fn read_password(path: &Path) -> Result<String, Failure> {
     let text = oxetcd_gotext::text::decode(&read(path, "the password")?)
         .map_err(|error| bad_args(format!("{}: {error}", path.display())))?;
-    let password = text.trim_end_matches(['\r', '\n']);
-    if password.is_empty() || password.contains('\n') {
-        return Err(bad_args(format!("{}: expected one line with the password", path.display())));
-    }
-    Ok(password.to_owned())
+    let password = oxetcd_gotext::text::only_line(&text).map(str::to_owned);
+    password.ok_or_else(|| bad_args(format!("{}: expected one line with the password", path.display())))
 }
 
 fn read(path: &Path, what: &str) -> Result<Vec<u8>, Failure> {

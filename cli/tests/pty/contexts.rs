@@ -263,7 +263,7 @@ fn logs_in_with_files_saved_on_windows() {
     };
     for encode in [&utf8 as &dyn Fn(&str) -> Vec<u8>, &utf16] {
         let home = Home::new(encode(&root_context(&server)));
-        fs::write(home.file("password"), encode("secret\n")).unwrap();
+        fs::write(home.file("password"), encode("\nsecret\n \n")).unwrap();
         let outcome = home.run("ETCDCTL_CONTEXT=prod etcdctl put k v");
         assert_eq!((&*outcome.stdout, &*outcome.stderr), ("OK\n", ""));
     }

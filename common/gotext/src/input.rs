@@ -54,6 +54,14 @@ impl Limit {
         self.read(File::open(path)?)
     }
 
+    /// Reads a text file, and [decodes](crate::text::decode) it.
+    ///
+    /// # Errors
+    /// As [`Limit::read`], and when it is not text.
+    pub fn read_text(self, path: &Path) -> io::Result<String> {
+        crate::text::decode(&self.read_file(path)?).map_err(io::Error::other)
+    }
+
     /// Reads a line, with its line feed unless the input ends first.
     ///
     /// # Errors

@@ -175,9 +175,9 @@ fn check_kind(path: &str) -> Result<(), UsageError> {
         Err(_) if path.parse::<u32>().is_ok() => Some("a process id"),
         Ok(file) if file.is_dir() => Some("a directory"),
         // A pipe can be read only once.
-        Ok(file) if file.is_file() && file.len() <= MAX_FILE_BYTES => other_kind(&String::from_utf8_lossy(
-            &oxetcd_gotext::input::Limit::Settings.read_file(path.as_ref()).unwrap_or_default(),
-        )),
+        Ok(file) if file.is_file() && file.len() <= MAX_FILE_BYTES => {
+            other_kind(&oxetcd_gotext::input::Limit::Settings.read_text(path.as_ref()).unwrap_or_default())
+        }
         _ => None,
     };
     kind.map_or(Ok(()), |kind| Err(UsageError::OtherFile { path: path.to_owned(), kind }))
@@ -216,7 +216,7 @@ fn other_kind(text: &str) -> Option<&'static str> {
 
 /// Whether a text has content but no YAML key, as a password file does.
 fn is_plain_text(text: &str) -> bool {
-    let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
+    let lines = text.lines().map(str::trim);
     let mut lines =
         lines.filter(|line| !["", "---", "..."].contains(line) && !line.starts_with('#')).peekable();
     let has_key =

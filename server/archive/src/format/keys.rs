@@ -94,8 +94,7 @@ impl Identities {
 /// The words of a file outside `#` comments, each with its line and path for error messages.
 fn read_keys(path: &Path) -> Result<Vec<(String, String)>, Error> {
     let text = oxetcd_gotext::input::Limit::Settings
-        .read_file(path)
-        .and_then(|bytes| oxetcd_gotext::text::decode(&bytes).map_err(std::io::Error::other))
+        .read_text(path)
         .map_err(|source| Error::File { path: path.to_owned(), source })?
         // Concatenated files have a byte order mark each, and web pages add zero-width spaces.
         .replace(['\u{feff}', '\u{200b}', '\u{1a}'], "");

@@ -42,7 +42,7 @@ impl SharedKeys {
         let config = variable("AWS_CONFIG_FILE").map(PathBuf::from).or(in_home("config"));
         let mut found = Vec::new();
         for file in credentials.iter().cloned().chain(config) {
-            if let Err(source) = Limit::Settings.read_file(&file)
+            if let Err(source) = Limit::Settings.read_text(&file)
                 && file.is_file()
             {
                 return Err(S3Error::Unreadable { file, source });
@@ -90,13 +90,13 @@ impl SharedKeys {
 
 /// The text of a file; empty if it cannot be read.
 fn text_of(path: &Path) -> String {
-    String::from_utf8_lossy(&Limit::Settings.read_file(path).unwrap_or_default()).into_owned()
+    Limit::Settings.read_text(path).unwrap_or_default()
 }
 
 /// The settings of a profile in either of AWS's files, with their names in lower case.
 fn settings<'a>(text: &'a str, profile: &str) -> impl Iterator<Item = (String, &'a str)> + use<'a> {
     let headers = [format!("[{profile}]"), format!("[profile {profile}]")];
-    let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
+    let lines = text.lines().map(str::trim);
     let lines = lines.skip_while(move |line| !headers.iter().any(|header| line.starts_with(header))).skip(1);
     let settings =
         lines.take_while(|line| !line.starts_with('[')).filter_map(|line| line.split_once(['=', ':']));
@@ -126,6 +126,15 @@ mod tests {
                     aws_secret_access_key = c=\r\n[test]\r\naws_session_token = d\r\n";
         assert_eq!(parse(text, "prod"), [(AccessKeyId, "b".into()), (SecretAccessKey, "c=".into())]);
         assert_eq!(parse(text, "pro"), []);
+    }
+
+    #[test]
+    fn a_file_from_powershell_is_read() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let text = "\u{feff}[p]\r\naws_access_key_id=a\r\naws_secret_access_key=b\r\n";
+        std::fs::write(&file, text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>()).unwrap();
+        let keys = SharedKeys::read(file.path().to_owned(), "p".into());
+        assert_eq!(keys.values, [(AccessKeyId, "a".into()), (SecretAccessKey, "b".into())]);
     }
 
     #[test]

@@ -173,5 +173,8 @@ fn other_processes_and_other_kinds_of_files_are_usage_errors() {
     ] {
         fs::write(site.path("file"), content).unwrap();
         check(site.path("file").display().to_string(), kind);
+        let utf16: Vec<u8> = format!("\u{feff}{content}").encode_utf16().flat_map(u16::to_le_bytes).collect();
+        fs::write(site.path("file"), utf16).unwrap();
+        check(site.path("file").display().to_string(), kind);
     }
 }
