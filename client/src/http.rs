@@ -2,6 +2,9 @@
 //!
 //! They use the gRPC port. Without TLS, the port treats HTTP/2 as gRPC, so they use HTTP/1.1; with TLS, ALPN
 //! selects HTTP/2, which carries both. A learner that autopilot is about to promote speaks only HTTP/1.1.
+//!
+//! hyper-util's pooled client hides its connections. Callers need them, to know whether a failed write may have
+//! been sent, and to reset the connection of an abandoned one.
 
 use crate::{
     Client, TlsConnector,

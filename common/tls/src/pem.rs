@@ -2,7 +2,8 @@
 //!
 //! It tolerates a byte order mark, any line endings, text between blocks, and blocks without a line break
 //! between them. A malformed block is an error: silently skipping a CA or a CRL would reject a valid client
-//! or admit a revoked one.
+//! or admit a revoked one. That is why rustls-pki-types is not used. It skips a block that follows a byte order
+//! mark, lacks its first line or has a label such as `TRUSTED CERTIFICATE`, and joins a truncated one to the next.
 
 use base64::{
     Engine,

@@ -53,7 +53,7 @@ impl Dir {
 
     /// Whether a commit failed since the last [`Dir::forget_failure`], or may have.
     pub(crate) fn has_failed(&self) -> bool {
-        may_exist(self.0.path().join(FAILED))
+        may_exist(&self.0.path().join(FAILED))
     }
 
     /// Removes the failure marker, once the page cache matches the disk.

@@ -4,6 +4,9 @@
 //! openssl makes by default, and ignores a root's expiry, policies and URI constraints. General-purpose
 //! parsers accept encodings that Go refuses, and the other way round. So this module does both, and `judge`
 //! compares it with Go on random chains.
+//!
+//! x509-parser also drops what it cannot parse. One malformed name constraint removes its whole list, and one
+//! malformed attribute removes the rest of a subject, whose last common name identifies the user.
 
 mod algorithm;
 mod alt_names;

@@ -60,7 +60,7 @@ impl State {
 /// Gives the directory of an installed engine the owners and modes of the one that it replaces.
 pub(crate) fn keep_ownership(old_dir: Option<&Path>, installed: &Opened) {
     if let (Some(old_dir), Some(dir)) = (old_dir, &installed.dir)
-        && let Err(error) = oxetcd_storage::internal::copy_tree_ownership(old_dir, dir)
+        && let Err(error) = oxetcd_fs::copy_tree_ownership(old_dir, dir)
     {
         tracing::warn!(path = %dir.display(), %error, "cannot keep the owner and mode of the data");
     }
