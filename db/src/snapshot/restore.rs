@@ -22,7 +22,7 @@ pub(crate) fn restore(path: &Path, engine: &dyn Engine) -> Result<()> {
     check_empty(engine)?;
     let reader = open_verified(path).map_err(|error| failed(path, error))?;
     engine.commit(Batch::new().put(Table::Meta, meta::RESTORING, "1"), Durability::Synced)?;
-    import(engine, |table, visit| {
+    import(engine, Durability::Synced, |table, visit| {
         let copy = &mut |key: &[u8], value: &[u8]| copy_record(table, key, value, visit);
         reader
             .scan_if_present(table.name().as_bytes(), b"", copy)

@@ -5,7 +5,7 @@
 //! record.
 
 use crate::{DatadirError, replace_file};
-use oxetcd_storage::{Engine, Table};
+use oxetcd_storage::{Durability, Engine, Table};
 use oxetcd_storage_bolt::{Error, Reader, Visit, internal::import, plan, write};
 use std::{collections::BTreeMap, ops::ControlFlow, path::Path};
 
@@ -88,7 +88,9 @@ impl<'a> Altered<'a> {
     /// # Errors
     /// When the file is damaged, or the engine fails.
     pub fn copy_into(&self, engine: &dyn Engine, progress: &mut Progress<'_>) -> Result<(), DatadirError> {
-        import(engine, |table, visit| Ok(self.scan(table.name().as_bytes(), progress, visit)?))
+        import(engine, Durability::Buffered, |table, visit| {
+            Ok(self.scan(table.name().as_bytes(), progress, visit)?)
+        })
     }
 
     /// Visits all records, table by table and in key order, until the visitor breaks.

@@ -6,7 +6,7 @@
 
 use crate::DatadirError;
 use oxetcd_machine::meta::Notes;
-use oxetcd_storage::{Engine, Table, Visit};
+use oxetcd_storage::{Durability, Engine, Table, Visit};
 use oxetcd_storage_bolt::{Reader, Report, internal::import};
 use std::{
     ops::ControlFlow,
@@ -77,7 +77,7 @@ impl Database {
     /// # Errors
     /// When the file is damaged, or the engine fails.
     pub fn copy_into(&self, engine: &dyn Engine) -> Result<(), DatadirError> {
-        import(engine, |table, visit| self.scan(table, visit))
+        import(engine, Durability::Buffered, |table, visit| self.scan(table, visit))
     }
 
     fn scan(&self, table: Table, visit: &mut Visit<'_>) -> Result<(), DatadirError> {

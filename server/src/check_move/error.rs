@@ -11,7 +11,7 @@ const FIND_PID: &str = "Run `etcd check-move --pid PID`, with the member's id fr
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum UsageError {
-    #[error("flag needs an argument: --{0}")]
+    #[error("flag needs an argument: {0}")]
     MissingValue(String),
     #[error("invalid value {1:?} for --{0}")]
     InvalidValue(&'static str, String),

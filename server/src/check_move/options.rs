@@ -70,7 +70,7 @@ impl Options {
                 Ok(Some(Given { flag, value, .. })) => {
                     _ = given.insert(flag, String::from_utf8_lossy(value).into_owned())
                 }
-                Err(FlagError::MissingValue(name)) => return Err(UsageError::MissingValue(name)),
+                Err(FlagError::MissingValue(_)) => return Err(UsageError::MissingValue(arg.clone())),
                 _ => {
                     member_args.push(arg.clone());
                     args = following;

@@ -81,13 +81,13 @@ fn run<E>(
     Ok(outcome?)
 }
 
-/// Puts the records that `scan` visits for each table into `engine`, in batches of bounded size. It does not
-/// sync.
+/// Puts the records that `scan` visits for each table into `engine`, in batches of bounded size.
 ///
 /// # Errors
 /// When the scan or the engine fails.
 pub fn import<E: From<oxetcd_storage::Error>>(
     engine: &dyn Engine,
+    durability: Durability,
     mut scan: impl FnMut(Table, &mut Visit<'_>) -> Result<(), E>,
 ) -> Result<(), E> {
     for table in Table::ALL {
@@ -101,14 +101,14 @@ pub fn import<E: From<oxetcd_storage::Error>>(
             batch.put(table, record.split_to(key.len()), record);
             if bytes >= BATCH_BYTES || batch.ops().len() >= Limit::ImportBatchRecords.cap(BATCH_RECORDS) {
                 CodePath::ImportInBatches.taken();
-                committed = engine.commit(&std::mem::take(&mut batch), Durability::Buffered);
+                committed = engine.commit(&std::mem::take(&mut batch), durability);
                 bytes = 0;
             }
             if committed.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         })?;
         committed?;
         if !batch.is_empty() {
-            engine.commit(&batch, Durability::Buffered)?;
+            engine.commit(&batch, durability)?;
         }
     }
     Ok(())
