@@ -33,6 +33,12 @@ pub struct AuthEditor<'a> {
     storage: &'a mut dyn AuthStorage,
 }
 
+impl std::fmt::Debug for AuthEditor<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("AuthEditor").finish_non_exhaustive()
+    }
+}
+
 impl AuthStore {
     /// An editor whose changes go to `storage`. They take effect at once. Use one editor at a time.
     pub fn edit<'a>(&'a self, storage: &'a mut dyn AuthStorage) -> AuthEditor<'a> {

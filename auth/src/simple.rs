@@ -53,6 +53,12 @@ pub struct SimpleTokens {
     logins: Mutex<Logins>,
 }
 
+impl std::fmt::Debug for SimpleTokens {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("SimpleTokens").finish_non_exhaustive()
+    }
+}
+
 impl SimpleTokens {
     /// An empty set. Each token expires `ttl_ms` after its last use.
     pub fn new(ttl_ms: u64) -> Self {

@@ -71,6 +71,12 @@ pub struct AuthStore {
     pub(crate) state: RwLock<State>,
 }
 
+impl std::fmt::Debug for AuthStore {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("AuthStore").finish_non_exhaustive()
+    }
+}
+
 impl State {
     fn rights_of(&self, name: &str) -> Option<&Rights> {
         self.rights.get(name, &self.users, &self.roles)

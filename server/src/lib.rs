@@ -1,4 +1,5 @@
 #![doc = include_str!("../README.md")]
+#![warn(missing_debug_implementations)]
 
 // This is the composition root: it starts a member of `oxetcd-node` and puts the APIs in front of it.
 

@@ -52,6 +52,12 @@ pub struct Member {
     runtime: MemberRuntime,
 }
 
+impl std::fmt::Debug for Member {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Member").finish_non_exhaustive()
+    }
+}
+
 impl Member {
     fn new(running: RunningNode, addresses: Addresses, mut runtime: MemberRuntime) -> Self {
         runtime.closer = Some(running.closer());

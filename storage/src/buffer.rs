@@ -185,6 +185,12 @@ pub struct Buffer {
     commits_in_pieces: AtomicBool,
 }
 
+impl std::fmt::Debug for Buffer {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Buffer").finish_non_exhaustive()
+    }
+}
+
 impl Buffer {
     /// An empty buffer over `engine`.
     pub fn new(engine: Arc<dyn Engine>) -> Self {

@@ -62,6 +62,12 @@ pub struct Checksum {
     keeper: Box<dyn Keeper>,
 }
 
+impl std::fmt::Debug for Checksum {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Checksum").finish_non_exhaustive()
+    }
+}
+
 impl Checksum {
     pub(crate) fn new(tally: Tally, keeper: Box<dyn Keeper>) -> Self {
         let state = Mutex::new(State { tally, is_saved: false, is_verified: false });

@@ -35,6 +35,12 @@ pub struct DefragBacklog {
     ops: usize,
 }
 
+impl std::fmt::Debug for DefragBacklog {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("DefragBacklog").field("bytes", &self.bytes).finish_non_exhaustive()
+    }
+}
+
 impl DefragBacklog {
     /// A backlog that keeps all but a few megabytes in an unnamed file in `dir`, so that commits need not
     /// wait for it.

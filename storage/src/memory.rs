@@ -19,6 +19,12 @@ pub struct Memory {
     writer: Mutex<()>,
 }
 
+impl std::fmt::Debug for Memory {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Memory").finish_non_exhaustive()
+    }
+}
+
 #[derive(Clone, Default)]
 struct State {
     tables: [SortedMap<Bytes>; Table::ALL.len()],

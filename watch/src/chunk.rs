@@ -261,6 +261,12 @@ pub struct MissingPrevious<'a> {
     at: usize,
 }
 
+impl std::fmt::Debug for MissingPrevious<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("MissingPrevious").field("at", &self.at).finish_non_exhaustive()
+    }
+}
+
 impl<'a> MissingPrevious<'a> {
     /// Lists the missing values of `sets` in order, each with the position of its set. An event that several
     /// sets share comes once.

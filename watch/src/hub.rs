@@ -57,6 +57,12 @@ pub struct Hub {
     waker: Box<dyn Fn() + Send + Sync>,
 }
 
+impl std::fmt::Debug for Hub {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Hub").finish_non_exhaustive()
+    }
+}
+
 impl Hub {
     /// A hub over `history`, which begins at its current revision. `waker` is called whenever watchers wait
     /// for [`Hub::catch_up`]: from any thread, without the hub's lock, often; it must only wake a thread.

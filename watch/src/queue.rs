@@ -38,6 +38,12 @@ pub struct ReplyQueue {
     limit: QueueLimit,
 }
 
+impl std::fmt::Debug for ReplyQueue {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("ReplyQueue").finish_non_exhaustive()
+    }
+}
+
 #[derive(Default)]
 struct Inner {
     replies: VecDeque<WatchReply>,

@@ -46,6 +46,12 @@ pub struct Stream {
     blocked: Arc<AtomicBool>,
 }
 
+impl std::fmt::Debug for Stream {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Stream").finish_non_exhaustive()
+    }
+}
+
 impl Hub {
     /// Opens a stream whose replies go to `sink`. The stream ends when it is dropped.
     pub fn open(self: &Arc<Self>, sink: Arc<dyn Sink>) -> Stream {

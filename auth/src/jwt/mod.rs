@@ -29,6 +29,12 @@ pub struct Jwt {
     verified: Verified,
 }
 
+impl std::fmt::Debug for Jwt {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Jwt").finish_non_exhaustive()
+    }
+}
+
 // The keys are immutable, and the cache may lose any entry, so a panic cannot leave it inconsistent.
 impl std::panic::UnwindSafe for Jwt {}
 impl std::panic::RefUnwindSafe for Jwt {}

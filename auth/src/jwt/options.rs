@@ -73,3 +73,9 @@ pub struct JwtOptions {
     /// Seconds for which a token is valid.
     pub ttl_s: u64,
 }
+
+impl std::fmt::Debug for JwtOptions {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("JwtOptions").finish_non_exhaustive()
+    }
+}

@@ -90,6 +90,12 @@ pub struct MemoryKv {
     spawn: Arc<dyn Fn(BoxFuture<'static, ()>) + Send + Sync>,
 }
 
+impl std::fmt::Debug for MemoryKv {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("MemoryKv").finish_non_exhaustive()
+    }
+}
+
 struct SharedStore {
     history: History,
     /// Streams to wake after a change.

@@ -102,6 +102,7 @@ impl Call {
 }
 
 /// A [`Machine`]'s access to its member. Requests may get no response.
+#[derive(Debug)]
 pub struct Context<'a> {
     /// The run's only source of randomness.
     pub random: &'a mut Random,

@@ -4,6 +4,7 @@ use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::{Rng, SeedableRng};
 
 /// A seeded generator (SplitMix64). Its sequences are stable across releases.
+#[derive(Debug)]
 pub struct Random(SplitMix64);
 
 /// Mixes a number into a digest.

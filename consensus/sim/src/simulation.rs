@@ -45,6 +45,12 @@ pub struct Simulation {
     pub(crate) replaces_member: bool,
 }
 
+impl std::fmt::Debug for Simulation {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Simulation").finish_non_exhaustive()
+    }
+}
+
 /// A run without a violation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Outcome {

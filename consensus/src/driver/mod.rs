@@ -58,6 +58,12 @@ pub struct Driver<L> {
     pub log: L,
 }
 
+impl<L> std::fmt::Debug for Driver<L> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Driver").finish_non_exhaustive()
+    }
+}
+
 impl<L: LogStore> Driver<L> {
     /// Performs all of the node's pending work. A committed membership change takes effect as soon as the
     /// state machine has applied its entry; [`Node::conf_state`] shows the result.

@@ -88,6 +88,12 @@ pub struct Node {
     shed_matched_in: Option<u64>,
 }
 
+impl std::fmt::Debug for Node {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Node").finish_non_exhaustive()
+    }
+}
+
 impl Node {
     /// Advances time by one tick.
     pub fn tick(&mut self) {

@@ -109,6 +109,12 @@ pub struct Replica<R> {
     shortcut: Option<Shortcut>,
 }
 
+impl<R> std::fmt::Debug for Replica<R> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Replica").finish_non_exhaustive()
+    }
+}
+
 impl<R> Replica<R> {
     /// Creates a replica from a node that was just created from its log.
     pub fn new(mut node: Node, config: ReplicaConfig) -> Self {

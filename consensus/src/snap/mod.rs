@@ -67,6 +67,12 @@ pub struct SnapStore {
     dir: PathBuf,
 }
 
+impl std::fmt::Debug for SnapStore {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("SnapStore").field("dir", &self.dir).finish_non_exhaustive()
+    }
+}
+
 impl SnapStore {
     /// Manages the snapshots in the existing directory `dir`.
     pub fn new(disk: Arc<dyn Disk>, dir: &Path) -> SnapStore {

@@ -23,6 +23,12 @@ use oxetcd_limits::CodePath;
 #[derive(Clone)]
 pub struct WalEntries(Arc<Mutex<Indexed>>);
 
+impl std::fmt::Debug for WalEntries {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("WalEntries").finish_non_exhaustive()
+    }
+}
+
 pub(super) struct Indexed {
     disk: Arc<dyn Disk>,
     dir: PathBuf,

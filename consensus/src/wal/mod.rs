@@ -106,6 +106,12 @@ pub struct Wal {
     entries: Option<WalEntries>,
 }
 
+impl std::fmt::Debug for Wal {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Wal").field("last_index", &self.last_index).finish_non_exhaustive()
+    }
+}
+
 impl Wal {
     /// Appends entries, then the hard state. With `sync` everything appended so far is durable on return.
     ///

@@ -19,6 +19,7 @@ const LEADER_POLL: Duration = Duration::from_millis(10);
 /// Faults last until [`restart`](TestCluster::restart) or [`heal`](TestCluster::heal).
 ///
 /// The [crate's front page](crate#test-against-a-cluster) has an example.
+#[derive(Debug)]
 #[non_exhaustive]
 pub struct TestCluster {
     /// The members, killed ones included. Remove one and drop it to lose it for good.

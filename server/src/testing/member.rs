@@ -38,6 +38,12 @@ pub struct TestMember {
     dir: TempDir,
 }
 
+impl std::fmt::Debug for TestMember {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("TestMember").field("number", &self.number).field("flags", &self.flags).finish_non_exhaustive()
+    }
+}
+
 impl TestMember {
     /// Starts a cluster of one, and resolves when it serves.
     ///

@@ -61,6 +61,7 @@ impl Default for Sha256 {
 }
 
 /// Passes a database on to a writer, and appends its checksum.
+#[derive(Debug)]
 pub struct Appender<W> {
     out: W,
     sha: Sha256,
@@ -94,7 +95,7 @@ impl<W: Write> Write for Appender<W> {
 }
 
 /// Verifies a snapshot that arrives in chunks of any size.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub struct Verifier {
     sha: Sha256,
     /// The last bytes, which are not hashed yet because they may be the checksum.

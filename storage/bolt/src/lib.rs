@@ -1,4 +1,5 @@
 #![doc = include_str!("../README.md")]
+#![warn(missing_debug_implementations)]
 
 // A bbolt file is a copy-on-write B+tree in fixed-size pages (4096 bytes, or the page size of the machine
 // that created it). All numbers are little-endian:

@@ -45,6 +45,12 @@ impl Layout {
 /// Computes a [`Layout`] from the records that a [`Writer`](crate::Writer) will get, in the same order.
 pub struct Plan(Builder<Counting>);
 
+impl std::fmt::Debug for Plan {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Plan").finish_non_exhaustive()
+    }
+}
+
 impl Plan {
     /// A plan for a file without buckets.
     #[expect(clippy::new_without_default, reason = "a plan is made to be filled and finished")]

@@ -16,6 +16,12 @@ const PIECE_BYTES: usize = 64 << 10;
 /// largest records and a few pages.
 pub struct Writer<W>(Builder<Emitting<W>>);
 
+impl<W> std::fmt::Debug for Writer<W> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Writer").finish_non_exhaustive()
+    }
+}
+
 impl<W: Write> Writer<W> {
     /// Starts a file with its meta pages.
     ///
@@ -61,6 +67,12 @@ impl<W: Write> Writer<W> {
 /// Writes a file in one pass, without a plan, by seeking back to write the meta pages last. Until then the
 /// file is invalid.
 pub struct SeekWriter<W>(Builder<Emitting<W>>);
+
+impl<W> std::fmt::Debug for SeekWriter<W> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("SeekWriter").finish_non_exhaustive()
+    }
+}
 
 impl<W: Write + Seek> SeekWriter<W> {
     /// Starts a file at offset 0 of `out`.

@@ -57,6 +57,12 @@ pub struct Lmdb {
     free: Mutex<Option<(Usage, u64)>>,
 }
 
+impl std::fmt::Debug for Lmdb {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Lmdb").finish_non_exhaustive()
+    }
+}
+
 /// The writer's state.
 struct Writer {
     generation: u64,

@@ -50,6 +50,12 @@ pub struct RocksDb {
     pinned: Mutex<Pinned>,
 }
 
+impl std::fmt::Debug for RocksDb {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("RocksDb").finish_non_exhaustive()
+    }
+}
+
 /// The writer's state.
 struct Writer {
     synced: SyncedMark,

@@ -45,6 +45,12 @@ pub struct Sled {
     copying: Mutex<()>,
 }
 
+impl std::fmt::Debug for Sled {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Sled").finish_non_exhaustive()
+    }
+}
+
 /// The writer's state.
 struct Writer {
     generation: u64,

@@ -49,6 +49,12 @@ pub struct Step<'a> {
     _retrying: Retrying,
 }
 
+impl std::fmt::Debug for Step<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Step").finish_non_exhaustive()
+    }
+}
+
 impl Step<'_> {
     /// The buffer that this step writes to, for reading.
     pub fn buffer(&self) -> &Buffer {

@@ -23,6 +23,7 @@ const PANICKED: &str = "panicked";
 pub(super) const NO_SETUP: &str = r#"exec "$@""#;
 
 /// How to start the test `child` of this program.
+#[derive(Debug)]
 pub struct Child {
     test: String,
 }

@@ -40,6 +40,12 @@ pub struct MemDisk {
     state: Arc<Mutex<State>>,
 }
 
+impl std::fmt::Debug for MemDisk {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("MemDisk").finish_non_exhaustive()
+    }
+}
+
 #[derive(Default)]
 struct State {
     names: Names,

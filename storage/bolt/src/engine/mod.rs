@@ -109,6 +109,12 @@ pub struct Bolt {
     unswept: Mutex<Option<View>>,
 }
 
+impl std::fmt::Debug for Bolt {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Bolt").finish_non_exhaustive()
+    }
+}
+
 /// The state that the writer lock protects.
 struct Writer {
     store: Store,

@@ -19,6 +19,12 @@ pub struct ReadOnlyBolt {
     size: Size,
 }
 
+impl std::fmt::Debug for ReadOnlyBolt {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("ReadOnlyBolt").finish_non_exhaustive()
+    }
+}
+
 impl Bolt {
     /// Opens an existing database or snapshot for reading, which needs no permission to write. It takes
     /// bbolt's shared lock: other readers may have the file open, but no writer. A snapshot's checksum is not
