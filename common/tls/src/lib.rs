@@ -1,5 +1,5 @@
 //! TLS for members and clients, on rustls and ring, with etcd's rules: certificate files, reloading, and
-//! verification of clients and peers. It also generates certificates.
+//! verification of clients and peers. With the feature `generate`, it also makes certificates.
 //!
 //! ```
 //! use oxetcd_tls::{Authority, Subject};
@@ -20,6 +20,7 @@
 //! source address.
 
 mod accept;
+#[cfg(feature = "generate")]
 mod authority;
 mod client;
 mod crypto;
@@ -33,13 +34,14 @@ mod options;
 mod pem;
 mod reload;
 mod rules;
-#[cfg(unix)]
+#[cfg(all(unix, feature = "generate"))]
 mod self_signed;
 mod suites;
 mod verify;
 mod x509;
 
 pub use accept::{Accepted, ClientCertificate, Identity, NamesOf, Rejected, ServerTls};
+#[cfg(feature = "generate")]
 pub use authority::{Authority, Issued, Subject};
 pub use client::ClientStream;
 pub use client::{ClientTls, Protocol};
@@ -51,7 +53,7 @@ pub use messages::Rejection;
 pub use options::{TlsOptions, TlsVersion};
 pub use reload::{Reloads, reloads};
 pub use rules::Revocation;
-#[cfg(unix)]
+#[cfg(all(unix, feature = "generate"))]
 pub use self_signed::self_signed;
 pub use suites::check_cipher_suites;
 pub use tokio_rustls::server::TlsStream;
