@@ -150,7 +150,7 @@ fn keys_that_cannot_work_are_refused_at_once() {
         ("ES256", "empty", "empty", "missing key data"),
         ("HS256", "empty", "p256.pub", "missing key data"),
     ] {
-        let error = keys.jwt(method, private, public).err().expect(reason).to_string();
+        let error = keys.jwt(method, private, public).expect_err(reason).to_string();
         assert!(error.contains(reason), "{method} {private} {public}: {error}");
     }
 }
@@ -162,6 +162,6 @@ fn an_error_never_quotes_the_key() {
         "damaged",
         b"-----BEGIN KEY-----\nc2VjcmV0\nNote: pasted here\n\nc2VjcmV0\n-----END KEY-----\n",
     );
-    let error = keys.jwt("ES256", "damaged", "empty").err().expect("it is damaged").to_string();
+    let error = keys.jwt("ES256", "damaged", "empty").expect_err("it is damaged").to_string();
     assert!(error.contains("PEM") && !error.contains("c2VjcmV0"), "{error}");
 }

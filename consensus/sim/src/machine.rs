@@ -83,6 +83,7 @@ pub struct Command {
     pub awaited: Option<u64>,
 }
 
+#[derive(Debug)]
 pub(crate) enum Call {
     Propose { id: u64, data: Bytes, term: Option<u64> },
     Read(u64),

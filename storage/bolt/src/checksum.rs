@@ -61,10 +61,15 @@ impl Default for Sha256 {
 }
 
 /// Passes a database on to a writer, and appends its checksum.
-#[derive(Debug)]
 pub struct Appender<W> {
     out: W,
     sha: Sha256,
+}
+
+impl<W> std::fmt::Debug for Appender<W> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Appender").finish_non_exhaustive()
+    }
 }
 
 impl<W: Write> Appender<W> {
@@ -95,12 +100,18 @@ impl<W: Write> Write for Appender<W> {
 }
 
 /// Verifies a snapshot that arrives in chunks of any size.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub struct Verifier {
     sha: Sha256,
     /// The last bytes, which are not hashed yet because they may be the checksum.
     tail: Vec<u8>,
     bytes: u64,
+}
+
+impl std::fmt::Debug for Verifier {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Verifier").field("bytes", &self.bytes).finish_non_exhaustive()
+    }
 }
 
 impl Verifier {

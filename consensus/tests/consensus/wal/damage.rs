@@ -79,7 +79,7 @@ fn corrupt_length_is_not_treated_as_torn_write() {
     let start = frames(&disk.contents(&path).unwrap())[4];
     for bit in [3, 7, 9, 11, 13, 40, 60] {
         disk.corrupt(&path, |bytes| bytes[start + bit / 8] ^= 1 << (bit % 8));
-        let error = open(&disk, SEGMENT_BYTES).err().expect("corruption goes unnoticed");
+        let error = open(&disk, SEGMENT_BYTES).expect_err("corruption goes unnoticed");
         assert!(
             matches!(error, WalError::Corrupt { offset, .. } if offset == start as u64),
             "{bit}: {error}"

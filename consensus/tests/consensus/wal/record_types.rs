@@ -144,6 +144,6 @@ fn a_hard_state_that_commits_a_snapshot_does_not_pass_for_an_entry() {
     let starts = frames(&disk.contents(path).unwrap());
     let last_record = starts[starts.len() - 2];
     disk.corrupt(path, |bytes| bytes[last_record + TYPE_OFFSET] ^= 1);
-    let error = open(&disk, SEGMENT_BYTES).err().expect("the flipped bit goes unnoticed");
+    let error = open(&disk, SEGMENT_BYTES).expect_err("the flipped bit goes unnoticed");
     assert!(matches!(error, WalError::Corrupt { offset, .. } if offset == last_record as u64), "{error}");
 }

@@ -167,7 +167,7 @@ fn a_cut_or_foreign_file_is_refused() {
     let whole = fs::read(&path).unwrap();
     for len in [0, 1, 100, 4096, 8192, whole.len() / 2] {
         fs::write(&path, &whole[..len]).unwrap();
-        let error = Lmdb::open(dir.path(), Options::default()).err().expect("a cut file");
+        let error = Lmdb::open(dir.path(), Options::default()).expect_err("a cut file");
         assert!(matches!(error, Error::Corrupt(_)), "{len}: {error}");
     }
     fs::write(&path, vec![0x5a; whole.len()]).unwrap();
