@@ -13,7 +13,12 @@ use crate::{
     refusals::Refusals,
     transport::{Excluded, Picked},
 };
-use std::{error::Error as _, future::Future, time::Duration};
+use std::{
+    error::Error as _,
+    future::Future,
+    pin::{Pin, pin},
+    time::Duration,
+};
 use tokio::time::Instant;
 use tonic::{Code, Request, Response, Status, metadata::MetadataValue, transport::Channel};
 
@@ -64,16 +69,28 @@ impl Client {
         Fut: Future<Output = Result<Response<A>, Status>>,
     {
         let deadline = self.options.deadline();
-        let attempts = self.attempts(method, retry, request, deadline, send);
-        let result = match deadline {
-            Some(at) => tokio::time::timeout_at(at, attempts).await.unwrap_or(Err(Error::DeadlineExceeded)),
-            None => attempts.await,
-        };
+        let result =
+            self.within_deadline(deadline, pin!(self.attempts(method, retry, request, deadline, send))).await;
         if result.as_ref().is_err_and(|error| *error == Error::DeadlineExceeded) {
             let error = self.inner.deadline_text();
             tracing::warn!(method, attempt = 0, error, "retrying of unary invoker failed");
         }
         result
+    }
+
+    /// Runs a call on the client's runtime, until `deadline` at the latest.
+    pub(crate) async fn within_deadline<T>(
+        &self,
+        deadline: Option<Instant>,
+        call: Pin<&mut impl Future<Output = Result<T, Error>>>,
+    ) -> Result<T, Error> {
+        let limited = pin!(async {
+            match deadline {
+                Some(at) => tokio::time::timeout_at(at, call).await.unwrap_or(Err(Error::DeadlineExceeded)),
+                None => call.await,
+            }
+        });
+        self.inner.runtime.within(limited).await
     }
 
     async fn attempts<Q, A, F, Fut>(
@@ -215,11 +232,8 @@ impl Client {
     /// [`Error::Unreachable`] as soon as the last attempt at each endpoint has failed; a time limit, as for
     /// any call.
     pub async fn ready(&self) -> Result<(), Error> {
-        let probe = self.connecting(self.inner.balancer.probe());
-        match self.options.deadline() {
-            Some(at) => tokio::time::timeout_at(at, probe).await.map_err(|_| Error::DeadlineExceeded)??,
-            None => probe.await?,
-        }
+        let probe = pin!(async { self.connecting(self.inner.balancer.probe()).await? });
+        self.within_deadline(self.options.deadline(), probe).await
     }
 
     /// Opens a stream that the caller reopens after a refusal. The server enforces the deadline on the whole
@@ -251,10 +265,7 @@ impl Client {
                 }
             }
         };
-        match deadline {
-            Some(at) => tokio::time::timeout_at(at, opening).await.unwrap_or(Err(Error::DeadlineExceeded)),
-            None => opening.await,
-        }
+        self.within_deadline(deadline, pin!(opening)).await
     }
 
     /// Converts a stream's status, mapping our own timeout to [`Error::DeadlineExceeded`].

@@ -6,6 +6,7 @@ use crate::{
     Config,
     options::{CallOptions, Limit},
     order::Order,
+    runtime::Runtime,
     shared::{PendingWatches, Renewals, watch::SharedStreams},
     transport::Balancer,
 };
@@ -46,6 +47,7 @@ pub struct Client {
 /// The state shared by all clones.
 pub(crate) struct Inner {
     pub(crate) config: Config,
+    pub(crate) runtime: Runtime,
     pub(crate) balancer: Balancer,
     pub(crate) token: TokenStore,
     pub(crate) watch_streams: SharedStreams,
@@ -84,6 +86,14 @@ impl Client {
     /// A clone without a time limit, for long-running work.
     pub(crate) fn without_limit(&self) -> Self {
         Client { options: CallOptions { limit: Limit::None, ..self.options }, ..self.clone() }
+    }
+
+    /// A clone for watches that outlast the timeout of a call. A deadline still ends them.
+    pub(crate) fn without_timeout(&self) -> Self {
+        match self.options.limit {
+            Limit::Timeout(_) => self.without_limit(),
+            Limit::None | Limit::Deadline(_) => self.clone(),
+        }
     }
 
     /// A clone whose calls fail at `deadline`.

@@ -4,6 +4,7 @@ use crate::{
     Client, Config, Error,
     client::{Inner, TokenStore},
     options::CallOptions,
+    runtime::Runtime,
     shared::{Renewals, watch::SharedStreams},
     sync,
     transport::Balancer,
@@ -28,6 +29,7 @@ impl Client {
         let dial_timeout = config.dial_timeout;
         let inner = Arc::new(Inner {
             config,
+            runtime: Runtime::current(),
             balancer,
             token: TokenStore::default(),
             watch_streams: SharedStreams::default(),

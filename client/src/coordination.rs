@@ -15,7 +15,7 @@
 //! # }
 //! ```
 
-use crate::{Client, Error, Watch};
+use crate::{Client, Code, Error, Etcd, Watch, options::Limit};
 use futures::{
     FutureExt as _, StreamExt as _,
     future::BoxFuture,
@@ -28,7 +28,7 @@ use oxetcd_api::{
         WatchCreateRequest, WatchResponse,
     },
 };
-use oxetcd_concurrency::{Kv, Leases, Renewal};
+use oxetcd_concurrency::{ErrorKind, Kv, Leases, Renewal};
 use std::time::{Duration, Instant};
 
 /// Adapts a watch to the stream type of [`Kv::watch`].
@@ -53,33 +53,44 @@ impl Kv for Client {
         async move { Client::range(&client, request).await }.boxed()
     }
 
-    fn is_compacted_error(&self, error: &Error) -> bool {
-        error.kind() == Some(crate::ErrorKind::Compacted)
-    }
-
     fn txn(&self, request: TxnRequest) -> BoxFuture<'static, Result<TxnResponse, Error>> {
         let client = self.clone();
         async move { Client::txn(&client, request).await }.boxed()
     }
 
     fn watch(&self, request: WatchCreateRequest) -> BoxStream<'static, Result<WatchResponse, Error>> {
-        updates(Client::watch(self, request))
+        updates(Client::watch(&self.without_timeout(), request))
     }
 
     fn spawn(&self, work: BoxFuture<'static, ()>) {
-        // Without a runtime, at the end of the process, nothing can be sent any more.
-        if let Ok(runtime) = tokio::runtime::Handle::try_current() {
-            runtime.spawn(work);
-        }
+        self.inner.runtime.spawn(work);
     }
 
     fn now(&self) -> Instant {
         // Renewals are timed on tokio's clock, which a test can pause.
-        tokio::time::Instant::now().into_std()
+        self.inner.runtime.now().into_std()
     }
 
     fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
-        tokio::time::sleep(duration).boxed()
+        self.inner.runtime.sleep(duration).boxed()
+    }
+
+    fn error_kind(&self, error: &Error) -> ErrorKind {
+        use crate::ErrorKind as Known;
+        match (error, error.kind()) {
+            (_, Some(Known::Compacted)) => ErrorKind::Compacted,
+            (_, Some(Known::LeaseNotFound)) => ErrorKind::LeaseNotFound,
+            (Error::Canceled, _) => ErrorKind::Closed,
+            (Error::DeadlineExceeded, _) if matches!(self.options.limit, Limit::Deadline(_)) => {
+                ErrorKind::Closed
+            }
+            _ if error.is_transient() => ErrorKind::OutcomeUnknown,
+            (Error::Etcd { .. } | Error::WatchCanceled(_), _) => ErrorKind::Refused,
+            _ if matches!(error.code(), Code::Unknown | Code::Internal | Code::Aborted) => {
+                ErrorKind::OutcomeUnknown
+            }
+            _ => ErrorKind::Refused,
+        }
     }
 }
 
@@ -101,5 +112,51 @@ impl Leases for Client {
     fn revoke(&self, lease: LeaseId) -> BoxFuture<'static, Result<(), Error>> {
         let client = self.clone();
         async move { client.lease_revoke(LeaseRevokeRequest { id: lease }).await.map(drop) }.boxed()
+    }
+}
+
+impl Kv for Etcd {
+    type Error = Error;
+
+    fn range(&self, request: RangeRequest) -> BoxFuture<'static, Result<RangeResponse, Error>> {
+        Kv::range(self.client(), request)
+    }
+
+    fn txn(&self, request: TxnRequest) -> BoxFuture<'static, Result<TxnResponse, Error>> {
+        Kv::txn(self.client(), request)
+    }
+
+    fn watch(&self, request: WatchCreateRequest) -> BoxStream<'static, Result<WatchResponse, Error>> {
+        Kv::watch(self.client(), request)
+    }
+
+    fn spawn(&self, work: BoxFuture<'static, ()>) {
+        self.client().spawn(work);
+    }
+
+    fn now(&self) -> Instant {
+        self.client().now()
+    }
+
+    fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
+        self.client().sleep(duration)
+    }
+
+    fn error_kind(&self, error: &Error) -> ErrorKind {
+        self.client().error_kind(error)
+    }
+}
+
+impl Leases for Etcd {
+    fn grant(&self, ttl_s: i64) -> BoxFuture<'static, Result<LeaseId, Error>> {
+        self.client().grant(ttl_s)
+    }
+
+    fn keep_alive(&self, lease: LeaseId) -> BoxStream<'static, Renewal> {
+        Leases::keep_alive(self.client(), lease)
+    }
+
+    fn revoke(&self, lease: LeaseId) -> BoxFuture<'static, Result<(), Error>> {
+        self.client().revoke(lease)
     }
 }

@@ -11,9 +11,12 @@ use oxetcd_api::{
     },
     mvccpb::KeyValue,
 };
-use std::time::Duration;
+use std::{pin::pin, time::Duration};
+use tokio::time::Instant;
 
 /// A cluster's keys, leases and watches, with the method names of `oxetcd_db::Db`. Cheap to clone.
+///
+/// It implements [`Kv`](crate::concurrency::Kv), so code that is generic over that trait runs on it too.
 ///
 /// For TLS, a user or time limits, configure a [`Client`] and convert it:
 /// `Etcd::from(client.with_timeout(limit))`. Without a limit, a call waits while no member is reachable,
@@ -138,7 +141,7 @@ impl Etcd {
             Limit::None | Limit::Deadline(_) => (self.0.watch(request), Duration::MAX),
         };
         let created =
-            tokio::time::timeout(timeout, watch.created()).await.map_err(|_| Error::DeadlineExceeded)??;
+            self.0.within_deadline(Instant::now().checked_add(timeout), pin!(watch.created())).await?;
         Ok(Events::after(if is_from_now { created.revision } else { 0 }, watch))
     }
 

@@ -29,6 +29,7 @@ mod ordering;
 mod prefix;
 mod refusals;
 mod responses;
+mod runtime;
 mod shared;
 mod sync;
 mod token;

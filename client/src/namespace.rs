@@ -17,7 +17,7 @@ use oxetcd_api::{
         PutResponse, RangeRequest, RangeResponse, TxnRequest, TxnResponse, WatchCreateRequest, WatchResponse,
     },
 };
-use oxetcd_concurrency::{Kv, Leases, Renewal};
+use oxetcd_concurrency::{ErrorKind, Kv, Leases, Renewal};
 use prefix::Prefix;
 use std::time::{Duration, Instant};
 
@@ -162,8 +162,8 @@ impl Kv for Namespace {
         async move { Namespace::range(&namespace, request).await }.boxed()
     }
 
-    fn is_compacted_error(&self, error: &Error) -> bool {
-        error.kind() == Some(crate::ErrorKind::Compacted)
+    fn error_kind(&self, error: &Error) -> ErrorKind {
+        self.client.error_kind(error)
     }
 
     fn txn(&self, request: TxnRequest) -> BoxFuture<'static, Result<TxnResponse, Error>> {
@@ -172,7 +172,7 @@ impl Kv for Namespace {
     }
 
     fn watch(&self, request: WatchCreateRequest) -> BoxStream<'static, Result<WatchResponse, Error>> {
-        updates(Namespace::watch(self, request))
+        updates(Namespace::watch(&self.with_client(self.client.without_timeout()), request))
     }
 
     fn spawn(&self, work: BoxFuture<'static, ()>) {

@@ -17,10 +17,10 @@
 //! # }
 //! ```
 
-use crate::{Error, Namespace, Watch, options::Limit};
+use crate::{Error, Namespace, concurrency::PrefixCache};
 use oxetcd_api::{
     LeaseId,
-    etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest, WatchCreateRequest},
+    etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest},
     mvccpb::{KeyValue, event::EventType},
 };
 use serde_json::{Value, json};
@@ -84,39 +84,26 @@ impl Registry {
     /// # Errors
     /// Any error of the call.
     pub async fn list(&self) -> Result<Instances, Error> {
-        Ok(self.read().await?.0)
-    }
-
-    /// Watches the set of instances. A [timeout](crate::Client::with_timeout) limits its reads, and not the
-    /// wait for a change.
-    pub fn follow(&self) -> Follower {
-        Follower { registry: self.clone(), instances: Instances::new(), watch: None }
-    }
-
-    fn watch(&self, request: WatchCreateRequest) -> Watch {
-        let client = self.keys.client();
-        match client.options.limit {
-            Limit::Timeout(_) => self.keys.with_client(client.without_limit()).watch(request),
-            Limit::None | Limit::Deadline(_) => self.keys.watch(request),
-        }
-    }
-
-    async fn read(&self) -> Result<(Instances, i64), Error> {
         let found = self.keys.range(RangeRequest { serializable: true, ..RangeRequest::prefix("") }).await?;
         let mut instances = Instances::new();
         for kv in &found.kvs {
             apply(&mut instances, EventType::Put, kv);
         }
-        Ok((instances, found.header.unwrap_or_default().revision))
+        Ok(instances)
+    }
+
+    /// Watches the set of instances. A [timeout](crate::Client::with_timeout) limits its reads, and not the
+    /// wait for a change.
+    pub fn follow(&self) -> Follower {
+        Follower { cache: PrefixCache::serializable(self.keys.clone(), ""), instances: Instances::new() }
     }
 }
 
 /// The instances of a service over time. It survives broken connections and compactions.
 #[derive(Debug)]
 pub struct Follower {
-    registry: Registry,
+    cache: PrefixCache<Namespace>,
     instances: Instances,
-    watch: Option<Watch>,
 }
 
 impl Follower {
@@ -125,25 +112,11 @@ impl Follower {
     /// # Errors
     /// Any error of the read or the watch. The next call starts over.
     pub async fn next(&mut self) -> Result<&Instances, Error> {
-        while let Some(watch) = &mut self.watch {
-            match watch.next().await.filter(|update| update.response.compact_revision == 0) {
-                None => self.watch = None,
-                Some(update) => {
-                    update.error.map_or(Ok(()), Err)?;
-                    for event in &update.response.events {
-                        if let Some(kv) = &event.kv {
-                            apply(&mut self.instances, event.r#type(), kv);
-                        }
-                    }
-                    if !update.response.events.is_empty() {
-                        return Ok(&self.instances);
-                    }
-                }
+        for event in self.cache.next().await? {
+            if let Some(kv) = &event.kv {
+                apply(&mut self.instances, event.r#type(), kv);
             }
         }
-        let (instances, revision) = self.registry.read().await?;
-        let request = WatchCreateRequest { start_revision: revision + 1, ..WatchCreateRequest::prefix("") };
-        (self.instances, self.watch) = (instances, Some(self.registry.watch(request)));
         Ok(&self.instances)
     }
 }

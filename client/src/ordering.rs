@@ -80,7 +80,7 @@ impl Client {
             }
             tracing::debug!(revision, least, "stale response from a lagging member; retrying");
             if attempt % members == 0 {
-                tokio::time::sleep(PAUSE).await;
+                self.inner.runtime.sleep(PAUSE).await;
             }
         }
         Err(Error::NoGreaterRevision)

@@ -7,7 +7,7 @@ use std::{
     pin::Pin,
     task::{Context, Poll, ready},
 };
-use tokio::time::{Sleep, sleep_until};
+use tokio::time::Sleep;
 use tonic::Streaming;
 
 /// The messages of one server stream.
@@ -23,7 +23,8 @@ pub(crate) struct Responses<T> {
 impl<T> Responses<T> {
     /// `client` has a fixed deadline, or none.
     pub(crate) fn new(client: Client, stream: Streaming<T>) -> Self {
-        let end = client.options.deadline().map(|at| Box::pin(sleep_until(at)));
+        let runtime = &client.inner.runtime;
+        let end = client.options.deadline().map(|at| Box::pin(runtime.sleep(at - runtime.now())));
         Responses { client, stream, end, ended: false }
     }
 

@@ -1,4 +1,24 @@
-//! Errors of locks, elections and transactions.
+//! Errors of locks, elections and transactions, and the kinds of error that a store returns.
+
+/// What an error of a store means for its caller: see [`Kv::error_kind`](crate::Kv::error_kind).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum ErrorKind {
+    /// The store is unavailable, and the same call may succeed after a pause. A write may have been applied,
+    /// or may still be, so its retry needs a comparison.
+    OutcomeUnknown,
+    /// The store has refused the request, and changed nothing. The request is invalid, too large or not
+    /// permitted, or the store is full, so a retry does not help. The exception to "changed nothing" is a
+    /// write whose response exceeds a client's own size limit.
+    Refused,
+    /// The requested revision has been compacted. Read again at the current revision.
+    Compacted,
+    /// The lease has ended, or never existed. Nothing was changed.
+    LeaseNotFound,
+    /// No further call through this handle can succeed: the database is closed or has failed, or the client's
+    /// deadline has passed. A write that was in progress may have been applied.
+    Closed,
+}
 
 /// Why something failed; `E` is the error of the store.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

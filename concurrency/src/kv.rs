@@ -1,5 +1,6 @@
 //! The traits that a store must implement.
 
+use crate::ErrorKind;
 use futures::{FutureExt, channel::oneshot, future::BoxFuture, stream::BoxStream};
 use oxetcd_api::{
     LeaseId,
@@ -12,6 +13,8 @@ use std::{
 };
 
 /// A store of keys that can be compared, changed and watched. Cheap to clone.
+///
+/// [`KvExt`](crate::KvExt) adds `put`, `get` and the other common calls.
 pub trait Kv: Clone + Send + Sync + 'static {
     /// The error of a call.
     type Error: std::error::Error + Send + Sync + 'static;
@@ -24,6 +27,9 @@ pub trait Kv: Clone + Send + Sync + 'static {
 
     /// The changes of a range, each once and in order, across reconnections. A response with a compacted
     /// revision, or an error, is the last item. Dropping the stream ends the watch.
+    ///
+    /// A watch without a start revision sees every write that this handle or a clone starts after this call.
+    /// A response may have no events. A time limit for calls does not end a watch.
     fn watch(&self, request: WatchCreateRequest) -> BoxStream<'static, Result<WatchResponse, Self::Error>>;
 
     /// Runs a detached task to completion, such as deleting the key of a dropped waiter.
@@ -66,11 +72,16 @@ pub trait Kv: Clone + Send + Sync + 'static {
         self.txn(request)
     }
 
-    /// Whether a range has failed with `error` because its revision was compacted.
-    /// [`transact`](crate::transact) then runs its function again. By default, no error counts as such.
-    fn is_compacted_error(&self, _error: &Self::Error) -> bool {
-        false
+    /// Classifies an error of this store. By default, every error is [`ErrorKind::OutcomeUnknown`]. A store
+    /// that wraps another must forward this method.
+    fn error_kind(&self, _error: &Self::Error) -> ErrorKind {
+        ErrorKind::OutcomeUnknown
     }
+}
+
+/// Returns the pause after so many failures in a row. It doubles up to about two and a half seconds.
+pub(crate) fn backoff(failures: u32) -> Duration {
+    Duration::from_millis(5 << failures.min(9))
 }
 
 /// A store that can grant, renew and revoke leases.

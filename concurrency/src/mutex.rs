@@ -89,8 +89,8 @@ impl<K: Kv> Mutex<K> {
     /// unaffected.
     ///
     /// # Errors
-    /// [`Error::Released`] when it is not held; any error of the store. The release is then retried a few
-    /// times in the background, and the call may be repeated.
+    /// [`Error::Released`] when it is not held; any error of the store. The release is then retried in the
+    /// background, and the call may be repeated.
     pub async fn unlock(&mut self) -> Result<(), Error<K::Error>> {
         let Some(held) = &mut self.held else { return Err(Error::Released) };
         held.released = true;

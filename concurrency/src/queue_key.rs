@@ -7,7 +7,9 @@
 //! Work that must finish even if its caller is dropped (deletes above all) runs as a separate task.
 
 use crate::{
-    Error, Kv, ops,
+    Error, ErrorKind, Kv,
+    kv::backoff,
+    ops,
     ownership::{KeyRevision, Ownership},
 };
 use bytes::Bytes;
@@ -22,8 +24,8 @@ use oxetcd_api::{
 };
 use std::{pin::pin, sync::Arc};
 
-/// How often a failing delete is tried. After that, the key stays until its lease ends.
-const ATTEMPTS: usize = 10;
+/// How often a failing cleanup is tried at least: see [`QueueKey::pause_before_retry`].
+const MIN_ATTEMPTS: u32 = 10;
 
 /// Resolves when a session ends.
 pub(crate) type Done = Shared<oneshot::Receiver<()>>;
@@ -62,24 +64,42 @@ impl<K: Kv> QueueKey<K> {
         self.ownership.is_unwanted(&self.key, created)
     }
 
+    /// Waits before the next attempt of a cleanup that has failed, and returns whether to make that attempt.
+    ///
+    /// A key that is left behind blocks its queue for as long as its lease lives. So a cleanup goes on until
+    /// the session ends. A detached session never ends, so its cleanup goes on while the store is unavailable.
+    async fn pause_before_retry(&self, failure: ErrorKind, failures: u32) -> bool {
+        let is_needed = match self.done.clone() {
+            Some(done) => done.now_or_never().is_none(),
+            None => failure == ErrorKind::OutcomeUnknown,
+        };
+        let goes_on = failure != ErrorKind::Closed && (is_needed || failures < MIN_ATTEMPTS);
+        if goes_on {
+            self.kv.sleep(backoff(failures)).await;
+        }
+        goes_on
+    }
+
     /// Deletes the key in the background, unless it is claimed again. Yields the first attempt's result.
     pub(crate) fn spawn_delete(&self, at: KeyRevision, removal: Removal) -> DeleteOutcome<K::Error> {
         let (sender, receiver) = oneshot::channel();
         let queue_key = self.clone();
         let work = async move {
             let mut sender = Some(sender);
-            for attempt in 0..ATTEMPTS {
+            for attempt in 1.. {
                 let is_awaited = || sender.as_ref().is_some_and(|sender| !sender.is_canceled());
                 let deleted = match removal {
-                    Removal::Withdrawal if attempt > 0 && queue_key.is_detached() => {
+                    Removal::Withdrawal if attempt > 1 && queue_key.is_detached() => {
                         queue_key.repeat_withdrawal(at).await
                     }
                     _ => queue_key.delete(at, removal, is_awaited).await,
                 };
-                let failed = deleted.is_err();
+                let failure = deleted.as_ref().err().map(|error| queue_key.kv.error_kind(error));
                 // The caller may be gone.
                 let _ = sender.take().map(|sender| sender.send(deleted));
-                if !failed || !queue_key.is_unwanted(at.created) {
+                let Some(failure) = failure else { break };
+                if !queue_key.pause_before_retry(failure, attempt).await || !queue_key.is_unwanted(at.created)
+                {
                     break;
                 }
             }
@@ -205,14 +225,22 @@ impl<K: Kv> QueueKey<K> {
     /// Deletes the key in the background, if it exists and no local call wants it.
     pub(crate) fn spawn_cleanup(&self) {
         let queue_key = self.clone();
-        let work = async move {
-            for _ in 0..ATTEMPTS {
-                if queue_key.delete_unwanted().await.is_ok() {
-                    break;
-                }
+        self.kv.spawn(async move { _ = queue_key.clean_up().await }.boxed());
+    }
+
+    /// Retries [`QueueKey::delete_unwanted`]. Returns `None` if it has given up.
+    async fn clean_up(&self) -> Option<i64> {
+        let mut failures = 0;
+        loop {
+            let failure = match self.delete_unwanted().await {
+                Ok(revision) => return Some(revision),
+                Err(error) => self.kv.error_kind(&error),
+            };
+            failures += 1;
+            if !self.pause_before_retry(failure, failures).await {
+                return None;
             }
-        };
-        self.kv.spawn(work.boxed());
+        }
     }
 
     /// Deletes the key if no local call wants it. Returns the revision up to which nothing is left to delete.
@@ -227,15 +255,10 @@ impl<K: Kv> QueueKey<K> {
         Ok(found.header.unwrap_or_default().revision)
     }
 
-    /// Deletes the key each time it is put while no local call wants it. Returns only if that keeps failing.
+    /// Deletes the key each time it is put while no local call wants it. Returns only if it has given up.
     async fn clean_up_on_put(&self) {
         let mut failures = 0;
-        while failures < ATTEMPTS {
-            let Ok(revision) = self.delete_unwanted().await else {
-                failures += 1;
-                continue;
-            };
-            failures = 0;
+        'cleanup: while let Some(revision) = self.clean_up().await {
             let request = WatchCreateRequest {
                 key: self.key.clone(),
                 start_revision: revision + 1,
@@ -247,9 +270,12 @@ impl<K: Kv> QueueKey<K> {
                 let is_unwanted =
                     puts.flat_map(|event| &event.kv).any(|kv| self.is_unwanted(kv.create_revision));
                 if change.compact_revision != 0 || is_unwanted {
-                    break;
+                    continue 'cleanup;
                 }
             }
+            // The watch has failed, and may do so again at once.
+            failures += 1;
+            self.kv.sleep(backoff(failures)).await;
         }
     }
 }

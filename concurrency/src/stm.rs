@@ -4,7 +4,7 @@
 //! store transaction then validates the reads and applies the writes. On a conflict the function runs again
 //! with fresh data, so it must have no side effects.
 
-use crate::{Error, Kv, ops};
+use crate::{Error, ErrorKind, Kv, ops};
 use bytes::Bytes;
 use oxetcd_api::{
     LeaseId,
@@ -235,7 +235,7 @@ impl<K: Kv> Stm<K> {
         let response = self.kv.range(request).await.inspect_err(|error| {
             let mut attempt = self.attempt();
             attempt.failed.insert(key.clone());
-            attempt.is_compacted |= self.kv.is_compacted_error(error);
+            attempt.is_compacted |= self.kv.error_kind(error) == ErrorKind::Compacted;
         })?;
         let now = response.revision();
         let found = response.kvs.into_iter().next();

@@ -2,7 +2,7 @@
 
 use crate::{
     Error, Result,
-    shared::Shared,
+    running::Running,
     wait::block_on,
     watch,
     writer::{Write, check_txn},
@@ -16,15 +16,17 @@ use oxetcd_api::{
     LeaseId,
     etcdserverpb::{RangeRequest, RangeResponse, TxnRequest, TxnResponse, WatchCreateRequest, WatchResponse},
 };
-use oxetcd_concurrency::{Kv, Leases, Renewal};
+use oxetcd_concurrency::{ErrorKind, Kv, Leases, Renewal};
 use std::{fmt, sync::Arc, thread};
 
 /// A [`Kv`] with [`Leases`] over a [`Db`](crate::Db), for sessions, locks, elections and STM. Cheap to clone.
 ///
 /// Its futures work on any runtime. They wait for writes, locks and events without blocking; only a range
 /// reads the engine on the polling thread. A write that was polled once may commit even if its future is
-/// dropped, as by a timeout. Each session and each sleep has a thread. Once the database is closed, calls
-/// fail with [`Error::Closed`].
+/// dropped, as by a timeout. Each session and each sleep has a thread.
+///
+/// Like a clone of the `Db`, it keeps the database open. After [`Db::close`](crate::Db::close), calls fail
+/// with [`Error::Closed`].
 ///
 /// ```
 /// use oxetcd_db::concurrency::{Error, Mutex, Session};
@@ -38,21 +40,21 @@ use std::{fmt, sync::Arc, thread};
 /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
 /// ```
 #[derive(Clone)]
-pub struct DbKv(pub(crate) Arc<Shared>);
+pub struct DbKv(pub(crate) Arc<Running>);
 
 impl DbKv {
     fn write<T: Send + 'static>(
         &self,
         change: impl FnOnce(&mut Write<'_>) -> Result<T> + Send + 'static,
     ) -> BoxFuture<'static, Result<T>> {
-        let shared = self.0.clone();
-        async move { shared.queue.submit(change).await }.boxed()
+        let running = self.0.clone();
+        async move { running.shared.queue.submit(change).await }.boxed()
     }
 }
 
 impl fmt::Debug for DbKv {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("DbKv").field("revision", &self.0.revision()).finish_non_exhaustive()
+        f.debug_struct("DbKv").field("revision", &self.0.shared.revision()).finish_non_exhaustive()
     }
 }
 
@@ -60,8 +62,8 @@ impl Kv for DbKv {
     type Error = Error;
 
     fn range(&self, request: RangeRequest) -> BoxFuture<'static, Result<RangeResponse>> {
-        let committed = self.0.committed.clone();
-        async move { committed.range(&request) }.boxed()
+        let running = self.0.clone();
+        async move { running.shared.committed.range(&request) }.boxed()
     }
 
     fn txn(&self, request: TxnRequest) -> BoxFuture<'static, Result<TxnResponse>> {
@@ -72,15 +74,20 @@ impl Kv for DbKv {
     }
 
     fn watch(&self, request: WatchCreateRequest) -> BoxStream<'static, Result<WatchResponse>> {
-        watch::responses(&self.0, &request).unwrap_or_else(|error| stream::iter([Err(error)]).boxed())
+        watch::responses(&self.0.shared, &request).unwrap_or_else(|error| stream::iter([Err(error)]).boxed())
     }
 
     fn spawn(&self, work: BoxFuture<'static, ()>) {
         thread::spawn(move || block_on(work));
     }
 
-    fn is_compacted_error(&self, error: &Error) -> bool {
-        matches!(error, Error::Compacted)
+    fn error_kind(&self, error: &Error) -> ErrorKind {
+        match error {
+            Error::Compacted => ErrorKind::Compacted,
+            Error::LeaseNotFound => ErrorKind::LeaseNotFound,
+            Error::Closed | Error::Storage(_) => ErrorKind::Closed,
+            _ => ErrorKind::Refused,
+        }
     }
 }
 
@@ -90,9 +97,9 @@ impl Leases for DbKv {
     }
 
     fn keep_alive(&self, lease: LeaseId) -> BoxStream<'static, Renewal> {
-        let Ok(first) = self.0.deadlines.renew(lease) else { return stream::empty().boxed() };
-        let later = self.0.deadlines.keep_alive(lease);
-        stream::iter([first]).chain(later).take_until(self.0.committed.stopped()).boxed()
+        let Ok(first) = self.0.shared.deadlines.renew(lease) else { return stream::empty().boxed() };
+        let later = self.0.shared.deadlines.keep_alive(lease);
+        stream::iter([first]).chain(later).take_until(self.0.shared.committed.stopped()).boxed()
     }
 
     fn revoke(&self, lease: LeaseId) -> BoxFuture<'static, Result<()>> {

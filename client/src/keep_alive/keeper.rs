@@ -35,7 +35,7 @@ const PAUSE: Duration = Duration::from_millis(500);
 pub(super) fn start(client: Client) -> mpsc::UnboundedSender<Command> {
     let (commands, receiver) = mpsc::unbounded_channel();
     let keeper = Keeper {
-        client,
+        client: client.clone(),
         commands: receiver,
         leases: HashMap::new(),
         timers: BTreeSet::new(),
@@ -43,7 +43,7 @@ pub(super) fn start(client: Client) -> mpsc::UnboundedSender<Command> {
         stalled: false,
         overdue: OverdueStreams::default(),
     };
-    tokio::spawn(keeper.run());
+    client.inner.runtime.spawn(keeper.run());
     commands
 }
 

@@ -31,7 +31,8 @@ impl Owner {
     pub(super) fn start(markers: Namespace, ttl_s: i64) -> Self {
         let cache = Arc::<Cache>::default();
         let markers = markers.with_client(markers.client().without_limit());
-        Owner { task: tokio::spawn(run(markers, ttl_s, cache.clone())).abort_handle(), cache }
+        let task = markers.client().inner.runtime.spawn(run(markers.clone(), ttl_s, cache.clone()));
+        Owner { task: task.abort_handle(), cache }
     }
 
     pub(super) async fn close(&self, client: &Client) -> Result<(), Error> {

@@ -11,7 +11,10 @@ use oxetcd_api::{
     },
     mvccpb::KeyValue,
 };
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    pin::pin,
+};
 
 /// Errors after which nothing was written.
 const REFUSALS: [ErrorKind; 3] =
@@ -58,11 +61,8 @@ impl Leasing {
 
     async fn write(&self, operation: RequestOp) -> Result<Written, Error> {
         let keys = self.keys_with_deadline();
-        let writing = self.write_with(&keys, operation);
-        match keys.client().options.deadline() {
-            Some(at) => tokio::time::timeout_at(at, writing).await.map_err(|_| Error::DeadlineExceeded)?,
-            None => writing.await,
-        }
+        let client = keys.client();
+        client.within_deadline(client.options.deadline(), pin!(self.write_with(&keys, operation))).await
     }
 
     async fn write_with(&self, keys: &Namespace, operation: RequestOp) -> Result<Written, Error> {

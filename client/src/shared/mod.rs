@@ -7,7 +7,7 @@ mod pending;
 pub(crate) mod queue;
 pub(crate) mod watch;
 
-pub(crate) use pending::PendingWatches;
+pub(crate) use pending::{PendingWatch, PendingWatches};
 pub use queue::WatchUpdate;
 
 use crate::options::StreamKind;

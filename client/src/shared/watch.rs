@@ -1,6 +1,6 @@
 //! Messages between watch handles and the task that serves their stream.
 
-use super::{Shared, queue};
+use super::{PendingWatch, Shared, queue};
 use crate::Error;
 use oxetcd_api::etcdserverpb::{ResponseHeader, WatchCreateRequest};
 use tokio::sync::watch;
@@ -16,6 +16,7 @@ pub(crate) enum Command {
         request: Box<WatchCreateRequest>,
         sender: queue::Sender,
         outcome: watch::Sender<Confirmation>,
+        pending: Option<PendingWatch>,
     },
     Cancel {
         key: u64,

@@ -8,7 +8,7 @@ use crate::{
     Client, Error, ErrorKind,
     refusals::Refusals,
     shared::{
-        queue,
+        PendingWatch, queue,
         watch::{Command, Confirmation},
     },
 };
@@ -39,7 +39,7 @@ const LAST_RESORT_TIME: Duration = Duration::from_secs(5);
 /// Starts the task that serves a stream. It exits when all senders are dropped.
 pub(super) fn start(client: Client) -> mpsc::UnboundedSender<Command> {
     let (commands, receiver) = mpsc::unbounded_channel();
-    tokio::spawn(run(client, receiver));
+    client.inner.runtime.spawn(run(client.clone(), receiver));
     commands
 }
 
@@ -84,11 +84,13 @@ struct Driver {
 struct Handle {
     sender: queue::Sender,
     outcome: watch::Sender<Confirmation>,
+    pending: Option<PendingWatch>,
 }
 
 impl Handle {
     /// Reports the outcome of the create request. Only the first is kept; later ones are resumptions.
-    fn confirm(&self, response: Result<ResponseHeader, Error>) {
+    fn confirm(&mut self, response: Result<ResponseHeader, Error>) {
+        self.pending = None;
         self.outcome.send_if_modified(|confirmation| {
             let first = confirmation.is_none();
             if first {
@@ -237,8 +239,8 @@ impl Driver {
             self.stalled.take_if(|(stalled, _)| stalled == key);
         }
         match command {
-            Command::Create { key, request, sender, outcome } => {
-                self.handles.insert(key, Handle { sender, outcome });
+            Command::Create { key, request, sender, outcome, pending } => {
+                self.handles.insert(key, Handle { sender, outcome, pending });
                 self.session.create(key, *request).into_iter().collect()
             }
             Command::Cancel { key } => {
@@ -257,12 +259,12 @@ impl Driver {
                 // A closed stream is detected by the receiving side.
                 Action::Send(request) => drop(requests.send(request)),
                 Action::Confirm(key, header) => {
-                    if let Some(handle) = self.handles.get(&key) {
+                    if let Some(handle) = self.handles.get_mut(&key) {
                         handle.confirm(Ok(header));
                     }
                 }
                 Action::Deliver(key, update) => {
-                    let Some(handle) = self.handles.get(&key) else { continue };
+                    let Some(handle) = self.handles.get_mut(&key) else { continue };
                     if let Some(error) = &update.error {
                         handle.confirm(Err(error.clone()));
                     }

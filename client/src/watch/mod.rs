@@ -131,12 +131,10 @@ impl Watcher {
         let key = NEXT_KEY.fetch_add(1, Ordering::Relaxed);
         let (sender, updates) = queue::queue(self.has_backpressure);
         let (outcome, confirmation) = watch::channel(None);
-        if request.start_revision == 0 {
-            self.pending_watches.add(confirmation.clone());
-        }
+        let pending = (request.start_revision == 0).then(|| self.pending_watches.add());
         let request = Box::new(self.prefix.watch_request(request));
         // If the task has exited, the command and its sender are dropped, which ends the watch.
-        let _ = self.commands.send(Command::Create { key, request, sender, outcome });
+        let _ = self.commands.send(Command::Create { key, request, sender, outcome, pending });
         Watch { key, updates, confirmation, prefix: self.prefix.clone(), commands: self.commands.clone() }
     }
 

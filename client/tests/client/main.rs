@@ -3,6 +3,7 @@
 
 #![allow(unreachable_pub, reason = "an example is among the modules")]
 
+mod as_kv;
 mod calls;
 mod common_calls;
 mod contend;

@@ -44,6 +44,19 @@ pub(super) fn txn(request: &TxnRequest) -> Result {
     require(request.encoded_len() <= MAX_REQUEST_BYTES, MemoryError::TooLarge)
 }
 
+/// Checks the limits of a member. As in etcd, a nested transaction gets the operations that its parent leaves.
+#[cfg(feature = "simulation")]
+pub(crate) fn limits(txn: &TxnRequest, max_operations: usize, max_bytes: usize) -> Result {
+    let count = txn.compare.len().max(txn.success.len()).max(txn.failure.len());
+    let left = max_operations.checked_sub(count).ok_or(MemoryError::TooManyOperations)?;
+    for operation in txn.success.iter().chain(&txn.failure) {
+        if let Some(Request::RequestTxn(nested)) = &operation.request {
+            limits(nested, left, max_bytes)?;
+        }
+    }
+    require(txn.encoded_len() <= max_bytes, MemoryError::TooLarge)
+}
+
 fn operations(txn: &TxnRequest) -> Result {
     for compare in &txn.compare {
         key(&compare.key)?;

@@ -1,4 +1,4 @@
-//! etcd's key-value semantics over one sorted map for each revision, shared by `MemoryKv` and the simulation.
+//! etcd's key-value semantics over a sorted map and a log of its changes, shared by `MemoryKv` and the simulation.
 //!
 //! The tests of `oxetcd-db` compare every response and error with those of the real store.
 
@@ -20,37 +20,22 @@ use oxetcd_api::{
 use std::{
     cmp::Ordering,
     collections::{BTreeMap, BTreeSet},
+    ops::Bound,
 };
 
 type Keys = BTreeMap<Bytes, KeyValue>;
 type Result<T> = std::result::Result<T, MemoryError>;
 
-/// The keys as of one revision, and the events that led there from the one before.
-#[derive(Default)]
-struct Revision {
-    number: i64,
-    keys: Keys,
-    events: Vec<Event>,
-}
-
-impl Revision {
-    fn delete(&mut self, kv: &KeyValue) {
-        let tombstone = KeyValue { key: kv.key.clone(), mod_revision: self.number, ..KeyValue::default() };
-        self.keys.remove(&kv.key);
-        self.events.push(Event { r#type: EventType::Delete.into(), kv: Some(tombstone), prev_kv: None });
-    }
-
-    /// The header of a response while this revision is being built. The revision advances only once it has a
-    /// change.
-    fn header(&self) -> Option<ResponseHeader> {
-        header(self.number - i64::from(self.events.is_empty()))
-    }
-}
-
 /// Every revision of the keys, and the leases that exist.
 pub(crate) struct History {
-    /// Begins with revision 1, the empty store.
-    revisions: Vec<Revision>,
+    /// The keys after all of `events`. An earlier revision is read by undoing the events since.
+    keys: Keys,
+    /// Every change, in order, with its `prev_kv`. Those above `revision` belong to the running transaction,
+    /// or have not reached the member that lags.
+    events: Vec<Event>,
+    revision: i64,
+    /// Whether the running transaction has changed a key.
+    has_changes: bool,
     /// Revisions below this one cannot be read or watched. It is -1 before the first compaction, as in etcd.
     compacted: i64,
     leases: BTreeSet<LeaseId>,
@@ -59,58 +44,99 @@ pub(crate) struct History {
 
 impl History {
     pub(crate) fn new() -> Self {
-        let first = Revision { number: 1, ..Revision::default() };
-        History { revisions: vec![first], compacted: -1, leases: BTreeSet::new(), last_lease: 0 }
-    }
-
-    pub(crate) fn revision(&self) -> i64 {
-        self.revisions.len() as i64
-    }
-
-    /// Returns the current keys.
-    pub(crate) fn keys(&self) -> &Keys {
-        &self.revisions[self.revisions.len() - 1].keys
-    }
-
-    fn begin(&self) -> Revision {
-        Revision { number: self.revision() + 1, keys: self.keys().clone(), events: Vec::new() }
-    }
-
-    fn commit(&mut self, next: Revision) {
-        if !next.events.is_empty() {
-            self.revisions.push(next);
+        History {
+            keys: Keys::new(),
+            events: Vec::new(),
+            revision: 1,
+            has_changes: false,
+            compacted: -1,
+            leases: BTreeSet::new(),
+            last_lease: 0,
         }
     }
 
-    pub(crate) fn range(&self, request: &RangeRequest) -> Result<RangeResponse> {
-        check::range(request)?;
-        self.read(request, self.keys(), header(self.revision()))
+    pub(crate) fn revision(&self) -> i64 {
+        self.revision
+    }
+
+    /// Returns the current keys.
+    #[cfg(feature = "simulation")]
+    pub(crate) fn keys(&self) -> &Keys {
+        &self.keys
+    }
+
+    /// Returns the revision that the running transaction reads. It advances only once there is a change.
+    fn visible_revision(&self) -> i64 {
+        self.revision + i64::from(self.has_changes)
+    }
+
+    fn commit(&mut self) {
+        self.revision = self.visible_revision();
+        self.has_changes = false;
+    }
+
+    fn roll_back(&mut self) {
+        while let Some(event) =
+            self.events.pop_if(|event| self.has_changes && event.revision() > self.revision)
+        {
+            match event.prev_kv {
+                Some(kv) => self.keys.insert(kv.key.clone(), kv),
+                None => self.keys.remove(event.key()),
+            };
+        }
+        self.has_changes = false;
+    }
+
+    fn record(&mut self, kind: EventType, kv: KeyValue, prev_kv: Option<KeyValue>) {
+        self.events.push(Event { r#type: kind.into(), kv: Some(kv), prev_kv });
+        self.has_changes = true;
+    }
+
+    fn delete(&mut self, key: Bytes) {
+        let prev_kv = self.keys.remove(&key);
+        self.record(
+            EventType::Delete,
+            KeyValue { key, mod_revision: self.revision + 1, ..KeyValue::default() },
+            prev_kv,
+        );
+    }
+
+    /// Returns the keys of a range as of `revision`, in order.
+    fn select(&self, key: &Bytes, range_end: &Bytes, revision: i64) -> Vec<&KeyValue> {
+        let range = KeyRange::new(key.clone(), range_end.clone());
+        let from_start = self.keys.range::<[u8], _>((Bound::Included(range.start()), Bound::Unbounded));
+        let current = from_start.map(|(key, kv)| (&key[..], kv)).take_while(|(key, _)| range.contains(key));
+        let mut found: BTreeMap<_, _> = current.collect();
+        let later = self.events.iter().rev().take_while(|event| event.revision() > revision);
+        for event in later.filter(|event| range.contains(event.key())) {
+            match &event.prev_kv {
+                Some(kv) => found.insert(event.key(), kv),
+                None => found.remove(event.key()),
+            };
+        }
+        found.into_values().collect()
     }
 
     /// Serves `request` as a member does that has yet to apply the last `lag` revisions. The request may
     /// write only if `lag` is zero.
     #[cfg(feature = "simulation")]
     pub(crate) fn with_lag<T>(&mut self, lag: i64, request: impl FnOnce(&mut History) -> T) -> T {
-        let applied = (self.revision() - lag).max(self.compacted).max(1);
-        let unapplied = self.revisions.split_off(applied as usize);
+        let latest = self.revision;
+        self.revision = (latest - lag).max(self.compacted).max(1);
         let response = request(self);
-        self.revisions.extend(unapplied);
+        self.revision = self.revision.max(latest);
         response
     }
 
-    fn read(
-        &self,
-        request: &RangeRequest,
-        current: &Keys,
-        header: Option<ResponseHeader>,
-    ) -> Result<RangeResponse> {
-        let keys = match request.revision {
-            ..=0 => current,
-            past if past > self.revision() => return Err(MemoryError::FutureRevision),
+    pub(crate) fn range(&self, request: &RangeRequest) -> Result<RangeResponse> {
+        check::range(request)?;
+        let revision = match request.revision {
+            ..=0 => self.visible_revision(),
+            past if past > self.revision => return Err(MemoryError::FutureRevision),
             past if past < self.compacted => return Err(MemoryError::Compacted),
-            past => &self.revisions[past as usize - 1].keys,
+            past => past,
         };
-        let mut kvs = select(keys, &request.key, &request.range_end);
+        let mut kvs = self.select(&request.key, &request.range_end, revision);
         let count = kvs.len() as i64;
         let filters = [
             request.min_create_revision,
@@ -143,26 +169,26 @@ impl History {
         if more {
             kvs.truncate(request.limit as usize);
         }
+        let mut kvs: Vec<_> = kvs.into_iter().cloned().collect();
         if request.keys_only {
             for kv in &mut kvs {
                 kv.value.clear();
             }
         }
-        Ok(RangeResponse { header, kvs, more, count })
+        Ok(RangeResponse { header: header(self.visible_revision()), kvs, more, count })
     }
 
     pub(crate) fn txn(&mut self, request: &TxnRequest) -> Result<TxnResponse> {
         check::txn(request)?;
-        let mut next = self.begin();
-        let mut response = self.run(request, &mut next)?;
-        response.header = next.header();
-        self.commit(next);
-        Ok(response)
+        let response = self.run(request).inspect_err(|_| self.roll_back())?;
+        self.commit();
+        Ok(TxnResponse { header: header(self.revision), ..response })
     }
 
-    fn run(&self, txn: &TxnRequest, next: &mut Revision) -> Result<TxnResponse> {
+    fn run(&mut self, txn: &TxnRequest) -> Result<TxnResponse> {
         // Nested comparisons also see the keys from before the whole transaction.
-        let succeeded = txn.compare.iter().all(|compare| holds(compare, self.keys()));
+        let keys_of = |compare: &Compare| self.select(&compare.key, &compare.range_end, self.revision);
+        let succeeded = txn.compare.iter().all(|compare| holds(compare, &keys_of(compare)));
         let mut responses = Vec::new();
         for op in if succeeded { &txn.success } else { &txn.failure } {
             let response = match op.request.as_ref().ok_or(MemoryError::Empty)? {
@@ -170,20 +196,19 @@ impl History {
                 Request::RequestRange(range) if range.revision != 0 && range.revision < self.compacted => {
                     return Err(MemoryError::Compacted);
                 }
-                Request::RequestRange(range) => {
-                    Response::ResponseRange(self.read(range, &next.keys, next.header())?)
-                }
-                Request::RequestPut(put) => Response::ResponsePut(self.put(put, next)?),
-                Request::RequestTxn(nested) => Response::ResponseTxn(self.run(nested, next)?),
+                Request::RequestRange(range) => Response::ResponseRange(self.range(range)?),
+                Request::RequestPut(put) => Response::ResponsePut(self.put(put)?),
+                Request::RequestTxn(nested) => Response::ResponseTxn(self.run(nested)?),
                 Request::RequestDeleteRange(delete) => {
-                    let kvs = select(&next.keys, &delete.key, &delete.range_end);
+                    let kvs = self.select(&delete.key, &delete.range_end, self.visible_revision());
+                    let kvs: Vec<_> = kvs.into_iter().cloned().collect();
                     for kv in &kvs {
-                        next.delete(kv);
+                        self.delete(kv.key.clone());
                     }
                     let deleted = kvs.len() as i64;
                     let prev_kvs = if delete.prev_kv { kvs } else { Vec::new() };
                     Response::ResponseDeleteRange(DeleteRangeResponse {
-                        header: next.header(),
+                        header: header(self.visible_revision()),
                         deleted,
                         prev_kvs,
                     })
@@ -195,26 +220,28 @@ impl History {
         Ok(TxnResponse { header: header(0), succeeded, responses })
     }
 
-    fn put(&self, put: &PutRequest, next: &mut Revision) -> Result<PutResponse> {
+    fn put(&mut self, put: &PutRequest) -> Result<PutResponse> {
         if put.lease != 0 && !self.has_lease(put.lease) {
             return Err(MemoryError::LeaseNotFound);
         }
-        if (put.ignore_value || put.ignore_lease) && !self.keys().contains_key(&put.key) {
+        if (put.ignore_value || put.ignore_lease)
+            && self.select(&put.key, &Bytes::new(), self.revision).is_empty()
+        {
             return Err(MemoryError::KeyNotFound);
         }
-        let before = next.keys.get(&put.key);
+        let before = self.keys.get(&put.key);
         let kept = before.cloned().unwrap_or_default();
         let kv = KeyValue {
             key: put.key.clone(),
             value: if put.ignore_value { kept.value } else { put.value.clone() },
             lease: if put.ignore_lease { kept.lease } else { put.lease },
-            create_revision: before.map_or(next.number, |kv| kv.create_revision),
-            mod_revision: next.number,
+            create_revision: before.map_or(self.revision + 1, |kv| kv.create_revision),
+            mod_revision: self.revision + 1,
             version: before.map_or(1, |kv| kv.version + 1),
         };
-        let prev_kv = next.keys.insert(put.key.clone(), kv.clone());
-        next.events.push(Event { r#type: EventType::Put.into(), kv: Some(kv), prev_kv: None });
-        Ok(PutResponse { header: next.header(), prev_kv: prev_kv.filter(|_| put.prev_kv) })
+        let prev_kv = self.keys.insert(put.key.clone(), kv.clone());
+        self.record(EventType::Put, kv, prev_kv.clone());
+        Ok(PutResponse { header: header(self.visible_revision()), prev_kv: prev_kv.filter(|_| put.prev_kv) })
     }
 
     /// Makes the revisions below `revision` unreadable.
@@ -259,15 +286,16 @@ impl History {
             !watch.filters.contains(&filter.into())
                 && event.kv.as_ref().is_some_and(|kv| range.contains(&kv.key))
         };
-        let seen = self.revisions.partition_point(|revision| revision.number < watch.start_revision);
-        let unseen = self.revisions[seen..].iter().flat_map(|revision| &revision.events);
-        let mut events: Vec<_> = unseen.filter(is_wanted).cloned().collect();
-        for event in events.iter_mut().filter(|_| watch.prev_kv) {
-            // Unless the event creates its key, etcd reads the key at the revision before, which may be
-            // compacted.
-            let is_creation = event.kv.as_ref().is_some_and(|kv| kv.create_revision == kv.mod_revision);
-            if !is_creation && event.revision() > self.compacted {
-                event.prev_kv = self.revisions[event.revision() as usize - 2].keys.get(event.key()).cloned();
+        let seen = self.events.partition_point(|event| event.revision() < watch.start_revision);
+        let mut events: Vec<_> = self.events[seen..].iter().filter(is_wanted).cloned().collect();
+        for event in &mut events {
+            let revision = event.revision();
+            // etcd reads the previous key at the revision before the event, which may be compacted.
+            if !watch.prev_kv || revision <= self.compacted {
+                event.prev_kv = None;
+            } else if let Some(prev) = event.prev_kv.take_if(|prev| prev.mod_revision == revision) {
+                // The same transaction has put the key before it deleted it.
+                event.prev_kv = self.select(&prev.key, &Bytes::new(), prev.mod_revision - 1).pop().cloned();
             }
         }
         watch.start_revision = watch.start_revision.max(self.revision() + 1);
@@ -287,11 +315,12 @@ impl History {
 
     pub(crate) fn revoke(&mut self, lease: LeaseId) -> Result<()> {
         self.leases.take(&lease).ok_or(MemoryError::LeaseNotFound)?;
-        let mut next = self.begin();
-        for kv in self.keys().values().filter(|kv| kv.lease == lease) {
-            next.delete(kv);
+        let attached: Vec<_> =
+            self.keys.values().filter(|kv| kv.lease == lease).map(|kv| kv.key.clone()).collect();
+        for key in attached {
+            self.delete(key);
         }
-        self.commit(next);
+        self.commit();
         Ok(())
     }
 }
@@ -300,14 +329,9 @@ fn header(revision: i64) -> Option<ResponseHeader> {
     Some(ResponseHeader { revision, ..ResponseHeader::default() })
 }
 
-fn select(keys: &Keys, key: &Bytes, range_end: &Bytes) -> Vec<KeyValue> {
-    let range = KeyRange::new(key.clone(), range_end.clone());
-    keys.values().filter(|kv| range.contains(&kv.key)).cloned().collect()
-}
-
 /// Returns whether a comparison holds for every key of its range. As in etcd, an operand that is missing or
 /// belongs to another target counts as zero, an unknown target as equal, and an unknown operator as true.
-fn holds(compare: &Compare, keys: &Keys) -> bool {
+fn holds(compare: &Compare, kvs: &[&KeyValue]) -> bool {
     use {CompareTarget as Target, TargetUnion as Operand};
     let target = Target::try_from(compare.target);
     let number = match (target, &compare.target_union) {
@@ -338,9 +362,9 @@ fn holds(compare: &Compare, keys: &Keys) -> bool {
             Err(_) => true,
         }
     };
-    match &select(keys, &compare.key, &compare.range_end)[..] {
+    match kvs {
         // A missing key has revisions and a version of 0, but no value.
         [] => target != Ok(Target::Value) && matches(&KeyValue::default()),
-        kvs => kvs.iter().all(matches),
+        kvs => kvs.iter().all(|kv| matches(kv)),
     }
 }

@@ -1,9 +1,9 @@
 //! A store in memory, for tests of code that locks, elects or transacts.
 
-mod check;
+pub(crate) mod check;
 mod history;
 
-use crate::{Kv, Leases, Renewal};
+use crate::{ErrorKind, Kv, Leases, Renewal};
 use futures::{
     FutureExt, StreamExt,
     channel::mpsc,
@@ -57,9 +57,12 @@ pub enum MemoryError {
     /// A range has an unknown sort order or sort target.
     #[error("invalid sort option")]
     InvalidSortOption,
-    /// A transaction is larger than 10 MB.
+    /// A transaction is larger than 10 MB, or than the limit of a simulation.
     #[error("request is too large")]
     TooLarge,
+    /// A transaction has more operations or comparisons than a simulation allows.
+    #[error("too many operations in txn request")]
+    TooManyOperations,
     /// A lease's TTL is not between one second and nine billion seconds.
     #[error("a lease's TTL must be from 1 to 9000000000 seconds")]
     InvalidTtl,
@@ -68,9 +71,19 @@ pub enum MemoryError {
     InvalidWatch,
 }
 
+impl MemoryError {
+    pub(crate) fn kind(self) -> ErrorKind {
+        match self {
+            MemoryError::Compacted => ErrorKind::Compacted,
+            MemoryError::LeaseNotFound => ErrorKind::LeaseNotFound,
+            _ => ErrorKind::Refused,
+        }
+    }
+}
+
 /// A [`Kv`] with [`Leases`] in memory, for tests. Clones share the keys.
 ///
-/// The store gives the same responses as `oxetcd-db`, and refuses the same requests. It keeps a copy of every
+/// The store gives the same responses as `oxetcd-db`, and refuses the same requests. It keeps every
 /// revision. Leases end only by [`Leases::revoke`], so a test decides when a session expires. For delays,
 /// faults and virtual time, see the module `simulation`, which the feature of that name enables.
 ///
@@ -162,6 +175,10 @@ impl Kv for MemoryKv {
 
     fn spawn(&self, work: BoxFuture<'static, ()>) {
         (self.spawn)(work);
+    }
+
+    fn error_kind(&self, error: &MemoryError) -> ErrorKind {
+        error.kind()
     }
 }
 

@@ -1,8 +1,8 @@
 //! The test's view of a run: it starts clients, and inspects the store.
 
 use super::{
+    host::Host,
     kv::{SimError, SimKv},
-    schedule::Decider,
     world::{Client, ClientId, TEST, World},
 };
 use crate::Kv;
@@ -33,6 +33,8 @@ pub struct Cluster {
 pub(super) struct Local {
     /// Clients that the executor has yet to adopt.
     pub(super) spawned: Vec<(ClientId, LocalBoxFuture<'static, ()>)>,
+    /// The runtimes of those clients.
+    pub(super) hosts: Vec<(ClientId, Host)>,
     pub(super) invariants: Vec<Rc<dyn Fn()>>,
 }
 
@@ -43,8 +45,8 @@ impl fmt::Debug for Local {
 }
 
 impl Cluster {
-    pub(super) fn new(decider: Decider) -> Self {
-        let world = Arc::new(Mutex::new(World::new(decider)));
+    pub(super) fn new(world: World) -> Self {
+        let world = Arc::new(Mutex::new(world));
         Cluster { kv: SimKv { world, client: TEST }, local: Rc::default() }
     }
 
@@ -55,7 +57,8 @@ impl Cluster {
     /// Starts a client, which stands for one process of your program. `name` identifies it in the trace.
     ///
     /// The client runs when the test awaits something. Its future need not be `Send`, so it can share an `Rc`
-    /// with the test. The tasks that the client spawns keep running after `client` has returned.
+    /// with the test. It has a tokio runtime of its own, whose clock is virtual. The tasks that the client
+    /// spawns keep running after `client` has returned, and end when it crashes.
     pub fn spawn<F>(
         &self,
         name: impl Into<String>,
@@ -72,14 +75,21 @@ impl Cluster {
         let kv = SimKv { client: id, ..self.kv.clone() };
         let (sender, output) = oneshot::channel();
         let handle = ClientHandle { kv: kv.clone(), output };
-        let task = client(kv.clone()).map(move |output| {
+        let host = Host::new(kv.clone());
+        let future = {
+            let _context = host.handle.enter();
+            client(kv.clone())
+        };
+        let task = future.map(move |output| {
             let has_crashed = kv.world().clients[id].has_crashed;
             if !has_crashed {
                 kv.world().clients[id].has_returned = true;
                 _ = sender.send(output);
             }
         });
-        self.local.borrow_mut().spawned.push((id, task.boxed_local()));
+        let mut local = self.local.borrow_mut();
+        local.hosts.push((id, host));
+        local.spawned.push((id, task.boxed_local()));
         handle
     }
 
@@ -98,7 +108,9 @@ impl Cluster {
     /// Returns the keys that start with `prefix`, in key order. The trace does not show this read.
     pub fn get_prefix(&self, prefix: impl AsRef<[u8]>) -> Vec<KeyValue> {
         let prefix = prefix.as_ref();
-        self.world().history.keys().values().filter(|kv| kv.key.starts_with(prefix)).cloned().collect()
+        let world = self.world();
+        let from_start = world.history.keys().range(Bytes::copy_from_slice(prefix)..).map(|(_, kv)| kv);
+        from_start.take_while(|kv| kv.key.starts_with(prefix)).cloned().collect()
     }
 
     /// Discards the history before `revision`, as `etcdctl compact` does.
@@ -117,7 +129,7 @@ impl Cluster {
         self.kv.sleep(duration).await;
     }
 
-    /// Ends the faults for the rest of the run, and waits until the clients have nothing left to do. Call it
+    /// Ends the faults for the rest of the run, and waits until the clients have been idle for a minute. Call it
     /// before you assert what must hold *eventually*.
     ///
     /// Afterwards, delayed writes have been applied, paused clients have resumed, watches have caught up, and

@@ -1,8 +1,12 @@
 //! Runs the tasks of a test on the calling thread, one event at a time, and turns panics into failures.
+//!
+//! The executor itself polls the test, the clients' own futures and the tasks of `Kv::spawn`, each in the
+//! context of its client's tokio runtime. That runtime polls the tasks of `tokio::spawn`: see [`Host`].
 
 use super::{
     cluster::Cluster,
-    world::{ClientId, Event, LATENCY, TEST, TaskId},
+    host::{Host, Turn},
+    world::{ClientId, END_OF_TIME, Event, LATENCY, TEST, TaskId},
 };
 use futures::{FutureExt, future::LocalBoxFuture};
 use std::{
@@ -10,20 +14,26 @@ use std::{
     collections::BTreeMap,
     mem,
     panic::{self, AssertUnwindSafe},
-    sync::{Arc, Mutex, Once, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, Once, PoisonError},
     task::{Context, Wake, Waker},
     time::Duration,
 };
 
 /// The test's own task, which is the first.
 const MAIN: TaskId = 0;
-/// After so many renewals in which nothing else happens, a test counts as deadlocked. It is not one at once,
-/// because a client may be waiting for a renewal.
+/// After so many renewals in which nothing else happens, the world is dormant.
 const MAX_IDLE_RENEWALS: u32 = 100;
+/// A dormant world counts as deadlocked when it has been idle for this long. It is not one at once, because
+/// a client may be waiting for a tokio timer.
+const MAX_DORMANT_TIME: Duration = Duration::from_secs(2 * 3600);
 
 /// The tasks that were woken during the current step. A waker may be called while the world is locked, so
 /// this list has its own lock.
 type Woken = Arc<Mutex<Vec<TaskId>>>;
+
+fn lock(woken: &Woken) -> MutexGuard<'_, Vec<TaskId>> {
+    woken.lock().unwrap_or_else(PoisonError::into_inner)
+}
 
 struct TaskWaker {
     task: TaskId,
@@ -32,7 +42,7 @@ struct TaskWaker {
 
 impl Wake for TaskWaker {
     fn wake(self: Arc<Self>) {
-        self.woken.lock().unwrap_or_else(PoisonError::into_inner).push(self.task);
+        lock(&self.woken).push(self.task);
     }
 }
 
@@ -42,12 +52,19 @@ struct Task<'a> {
     waker: Waker,
     /// Whether the world's queue has a turn for this task.
     is_queued: bool,
+    /// Whether it has yet to be polled.
+    is_new: bool,
+    /// Whether it is a task of `Kv::spawn` that no tokio timer has woken. Only its first poll counts as
+    /// activity of its client, or else each renewal of a session would cause a series of checks.
+    is_background: bool,
 }
 
 struct Executor<'a> {
     cluster: &'a Cluster,
     tasks: BTreeMap<TaskId, Task<'a>>,
     task_count: usize,
+    hosts: BTreeMap<ClientId, Host>,
+    idle_renewals: u32,
     woken: Woken,
     /// The client whose code is running, or `None` while the invariants are checked.
     running: Option<ClientId>,
@@ -75,9 +92,18 @@ pub(super) struct Panic(String);
 
 /// Runs `test` to its end, or returns why it failed.
 pub(super) fn run(cluster: &Cluster, test: impl Future<Output = ()>, max_steps: u64) -> Result<(), RunError> {
-    let mut executor =
-        Executor { cluster, tasks: BTreeMap::new(), task_count: 0, woken: Woken::default(), running: None };
-    executor.adopt(TEST, test.boxed_local());
+    let host = Host::new(cluster.kv());
+    cluster.world().origin = host.origin.into_std();
+    let mut executor = Executor {
+        cluster,
+        tasks: BTreeMap::new(),
+        task_count: 0,
+        hosts: BTreeMap::from([(TEST, host)]),
+        idle_renewals: 0,
+        woken: Woken::default(),
+        running: None,
+    };
+    executor.adopt(TEST, test.boxed_local(), false);
     let outcome = catch_panic(|| executor.run(max_steps)).unwrap_or_else(|panic| {
         let actor = match executor.running {
             None => "an invariant".to_owned(),
@@ -93,43 +119,21 @@ pub(super) fn run(cluster: &Cluster, test: impl Future<Output = ()>, max_steps: 
 
 impl<'a> Executor<'a> {
     fn run(&mut self, max_steps: u64) -> Result<(), RunError> {
-        let mut idle_renewals = 0;
-        for step in 0..max_steps {
-            let mut world = self.cluster.world();
-            let mut polled = None;
-            if !world.finish_settling() {
-                let was_idle = world.is_idle();
-                let event = world.next_event().filter(|_| idle_renewals < MAX_IDLE_RENEWALS);
-                match event.ok_or_else(|| RunError::Deadlock { waits: world.describe_waits() })? {
-                    Event::Poll(task) => polled = Some(task),
-                    Event::Expire(lease) => world.expire(lease),
-                    Event::Renew(keep_alive) => {
-                        idle_renewals += u32::from(was_idle);
-                        world.renew(keep_alive);
-                    }
-                    Event::Message(arrive) => {
-                        idle_renewals = 0;
-                        arrive(&mut world);
-                    }
-                    Event::Timer(timer) => {
-                        idle_renewals = 0;
-                        _ = timer.send(());
-                    }
-                }
-            }
-            drop(world);
-            if let Some(task) = polled {
-                self.poll(task);
-            }
+        let mut steps = 0;
+        while steps < max_steps {
+            let polled = self.step()?;
             self.check_invariants();
             if !self.tasks.contains_key(&MAIN) {
                 let has_clients = self.cluster.world().clients.len() > 1;
-                return match step == 0 && has_clients {
+                return match steps == 0 && has_clients {
                     true => Err(RunError::ClientsNotAwaited),
                     false => Ok(()),
                 };
             }
             self.queue_turns(polled);
+            let is_dormant = self.idle_renewals >= MAX_IDLE_RENEWALS;
+            self.cluster.world().is_dormant = is_dormant;
+            steps += u64::from(!is_dormant);
         }
         let world = self.cluster.world();
         let unfinished =
@@ -140,25 +144,144 @@ impl<'a> Executor<'a> {
         })
     }
 
-    fn adopt(&mut self, client: ClientId, future: LocalBoxFuture<'a, ()>) {
-        let task = self.task_count;
-        self.task_count += 1;
-        let waker = Waker::from(Arc::new(TaskWaker { task, woken: self.woken.clone() }));
-        self.tasks.insert(task, Task { client, future, waker, is_queued: true });
-        self.cluster.world().wake(client, task, Duration::ZERO);
+    /// Handles the next tokio timer or event. Returns the task that it has polled, if any.
+    fn step(&mut self) -> Result<Option<TaskId>, RunError> {
+        let cluster = self.cluster;
+        let settle_time = cluster.world().settle_time();
+        let next_time = settle_time.or_else(|| cluster.world().next_time());
+        if self.fire_timers(next_time.unwrap_or(END_OF_TIME)) {
+            return Ok(None);
+        }
+        let mut world = cluster.world();
+        if let Some(time) = settle_time {
+            world.finish_settling(time);
+            self.idle_renewals = 0;
+            return Ok(None);
+        }
+        let is_stuck = world.is_dormant && world.now > world.busy_at + MAX_DORMANT_TIME;
+        let event = world.next_event().filter(|_| !is_stuck);
+        let event = event.ok_or_else(|| RunError::Deadlock { waits: world.describe_waits() })?;
+        if matches!(event, Event::Message(_) | Event::Timer(_)) {
+            self.idle_renewals = 0;
+            world.busy_at = world.now;
+        }
+        let client = match event {
+            Event::Poll(task) => self.tasks.get(&task).map(|task| task.client),
+            Event::Run(client) => Some(client),
+            _ => None,
+        };
+        if let Some(time) = client.map(|client| world.resume_time(client)).filter(|time| *time > world.now) {
+            world.queue_at(time, event);
+            return Ok(None);
+        }
+        let now = world.now;
+        match event {
+            Event::Poll(task) => {
+                drop(world);
+                self.poll(task, now);
+                return Ok(Some(task));
+            }
+            Event::Run(client) => {
+                drop(world);
+                self.host(client).is_queued = false;
+                self.run_host(client, now);
+                self.host(client).active_at = now;
+            }
+            Event::Expire(lease) => world.expire(lease),
+            Event::Renew(keep_alive) => {
+                world.renew(keep_alive);
+                self.idle_renewals += u32::from(!world.is_dormant && world.is_idle());
+            }
+            Event::Message(arrive) => arrive(&mut world),
+            Event::Timer(timer) => _ = timer.send(()),
+        }
+        Ok(None)
     }
 
-    fn poll(&mut self, id: TaskId) {
-        let Some(task) = self.tasks.get_mut(&id) else { return };
-        let mut world = self.cluster.world();
-        let resume_time = world.resume_time(task.client);
-        if resume_time > world.now {
-            return world.queue_at(resume_time, Event::Poll(id));
+    fn host(&mut self, client: ClientId) -> &mut Host {
+        self.hosts.get_mut(&client).expect("a client's host is adopted before its first task")
+    }
+
+    /// Lets time pass up to `limit`, and returns early with `true` when a tokio timer has fired.
+    fn fire_timers(&mut self, limit: Duration) -> bool {
+        loop {
+            let world = self.cluster.world();
+            let now = world.now;
+            let hosts =
+                self.hosts.iter().filter(|(id, host)| world.is_running(**id) && host.may_have_timers(now));
+            // The client that most likely has the next timer runs ahead.
+            let ahead =
+                hosts.clone().max_by_key(|(id, host)| (host.uses_tokio, **id != TEST, host.active_at));
+            let Some((&ahead, host)) = ahead else { return false };
+            let checks =
+                hosts.filter(|(id, _)| **id != ahead).map(|(id, host)| (host.next_check().max(now), *id));
+            let check = checks.min().filter(|(time, _)| *time <= limit);
+            let until = check.map_or(limit, |(time, _)| time).min(host.last_check());
+            let is_behind = host.time < until;
+            drop(world);
+            if is_behind && self.run_host(ahead, until) {
+                return true;
+            }
+            let Some((time, client)) = check else { return false };
+            self.cluster.world().now = time;
+            if self.run_host(client, time) {
+                return true;
+            }
         }
-        drop(world);
+    }
+
+    /// Gives a client's runtime a turn: see [`Host::run`]. Returns whether a task has run or was woken.
+    fn run_host(&mut self, client: ClientId, limit: Duration) -> bool {
+        self.running = Some(client);
+        let woken = self.woken.clone();
+        LAST_PANIC.take();
+        let turn = self.host(client).run(limit, || !lock(&woken).is_empty());
+        if LAST_PANIC.with_borrow(Option::is_some) {
+            // tokio has caught the panic of a task.
+            panic::resume_unwind(Box::new(()));
+        }
+        if turn == Turn::Idle && lock(&woken).is_empty() {
+            return false;
+        }
+        for id in lock(&woken).iter() {
+            self.tasks.entry(*id).and_modify(|task| task.is_background = false);
+        }
+        let mut world = self.cluster.world();
+        world.busy_at = world.now;
+        self.idle_renewals = 0;
+        let host = self.host(client);
+        host.uses_tokio = true;
+        host.active_at = world.now;
+        if turn == Turn::Interrupted && !mem::replace(&mut host.is_queued, true) {
+            world.wake(client, Event::Run(client), LATENCY);
+        }
+        true
+    }
+
+    fn adopt(&mut self, client: ClientId, future: LocalBoxFuture<'a, ()>, is_background: bool) {
+        let task = self.task_count;
+        self.task_count += 1;
+        self.host(client).polled_tasks += 1;
+        let waker = Waker::from(Arc::new(TaskWaker { task, woken: self.woken.clone() }));
+        self.tasks.insert(task, Task { client, future, waker, is_queued: true, is_new: true, is_background });
+        self.cluster.world().wake(client, Event::Poll(task), Duration::ZERO);
+    }
+
+    fn poll(&mut self, id: TaskId, now: Duration) {
+        let Some(client) = self.tasks.get(&id).map(|task| task.client) else { return };
+        if self.host(client).time < now && self.run_host(client, now) {
+            // A timer was due, and its task may have paused or crashed the client.
+            return self.cluster.world().queue_at(now, Event::Poll(id));
+        }
+        let (Some(task), Some(host)) = (self.tasks.get_mut(&id), self.hosts.get_mut(&client)) else { return };
         task.is_queued = false;
-        self.running = Some(task.client);
+        if mem::take(&mut task.is_new) || !task.is_background {
+            host.active_at = now;
+        }
+        self.running = Some(client);
+        let _context = host.handle.enter();
         if task.future.poll_unpin(&mut Context::from_waker(&task.waker)).is_ready() {
+            host.polled_tasks -= 1;
             self.tasks.remove(&id);
         }
     }
@@ -176,22 +299,18 @@ impl<'a> Executor<'a> {
     /// cause the others, so it repeats until nothing is left.
     fn queue_turns(&mut self, polled: Option<TaskId>) {
         loop {
-            let spawned = self.take_spawned();
-            let woken = mem::take(&mut *self.woken.lock().unwrap_or_else(PoisonError::into_inner));
-            let crashed: Vec<_> = {
-                let world = self.cluster.world();
-                let crashed = self.tasks.iter().filter(|(_, task)| world.clients[task.client].has_crashed);
-                crashed.map(|(id, _)| *id).collect()
-            };
-            if spawned.is_empty() && woken.is_empty() && crashed.is_empty() {
+            let mut has_queued = self.adopt_spawned();
+            for (client, host) in
+                self.hosts.iter_mut().filter(|(_, host)| !host.is_queued && host.has_woken_tasks())
+            {
+                host.is_queued = true;
+                has_queued = true;
+                self.cluster.world().wake(*client, Event::Run(*client), Duration::ZERO);
+            }
+            let has_dropped = self.drop_crashed();
+            let woken = mem::take(&mut *lock(&self.woken));
+            if !has_queued && !has_dropped && woken.is_empty() {
                 return;
-            }
-            for id in crashed {
-                self.running = self.tasks.get(&id).map(|task| task.client);
-                self.tasks.remove(&id);
-            }
-            for (client, future) in spawned {
-                self.adopt(client, future);
             }
             for id in woken {
                 let Some(task) = self.tasks.get_mut(&id).filter(|task| !task.is_queued) else { continue };
@@ -199,28 +318,58 @@ impl<'a> Executor<'a> {
                 // A task that wakes itself is yielding. Time must pass, or a loop of yields would starve the
                 // rest.
                 let delay = if polled == Some(id) { LATENCY } else { Duration::ZERO };
-                self.cluster.world().wake(task.client, id, delay);
+                self.cluster.world().wake(task.client, Event::Poll(id), delay);
             }
         }
     }
 
-    fn take_spawned(&self) -> Vec<(ClientId, LocalBoxFuture<'static, ()>)> {
-        let mut spawned = mem::take(&mut self.cluster.local.borrow_mut().spawned);
+    /// Adopts new clients and tasks, and returns whether there were any.
+    fn adopt_spawned(&mut self) -> bool {
+        let count = self.task_count;
+        self.hosts.extend(mem::take(&mut self.cluster.local.borrow_mut().hosts));
+        let clients = mem::take(&mut self.cluster.local.borrow_mut().spawned);
+        for (client, future) in clients {
+            self.adopt(client, future, false);
+        }
         let background = mem::take(&mut self.cluster.world().spawned);
-        spawned.extend(background.into_iter().map(|(client, future)| (client, future as LocalBoxFuture<_>)));
-        spawned
+        for (client, future) in background {
+            self.adopt(client, future, true);
+        }
+        self.task_count > count
+    }
+
+    /// Drops the tasks of crashed clients, and returns whether there were any.
+    fn drop_crashed(&mut self) -> bool {
+        let mut has_dropped = false;
+        for (&client, host) in self.hosts.iter_mut().filter(|(_, host)| host.is_up() || host.polled_tasks > 0)
+        {
+            if self.cluster.world().clients[client].has_crashed {
+                self.running = Some(client);
+                let context = host.handle.enter();
+                self.tasks.retain(|_, task| task.client != client);
+                drop(context);
+                host.polled_tasks = 0;
+                host.shut_down();
+                has_dropped = true;
+            }
+        }
+        has_dropped
     }
 
     /// Drops all futures and invariants. They refer to the cluster that holds them, and would otherwise leak.
     fn shut_down(&mut self) {
-        for client in &mut self.cluster.world().clients {
-            client.has_crashed = true;
-        }
-        self.tasks.clear();
         let invariants = mem::take(&mut self.cluster.local.borrow_mut().invariants);
         drop(invariants);
-        // Destructors may spawn further tasks.
-        while !self.take_spawned().is_empty() {}
+        // Destructors may spawn further tasks and clients.
+        loop {
+            for client in &mut self.cluster.world().clients {
+                client.has_crashed = true;
+            }
+            self.adopt_spawned();
+            if !self.drop_crashed() {
+                return;
+            }
+        }
     }
 }
 

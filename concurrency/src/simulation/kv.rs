@@ -6,9 +6,9 @@ use super::{
     schedule::Fault,
     world::{ClientId, TEST, Watch, World},
 };
-use crate::{Kv, Leases, MemoryError, Renewal};
+use crate::{ErrorKind, Kv, Leases, MemoryError, Renewal, memory::check};
 use futures::{
-    FutureExt, StreamExt, TryStreamExt,
+    FutureExt, StreamExt, TryFutureExt,
     channel::{mpsc, oneshot},
     future::{self, BoxFuture},
     stream::BoxStream,
@@ -27,7 +27,8 @@ use std::{
 };
 
 /// The faults that can happen to any request.
-const ANY_REQUEST: [Fault; 3] = [Fault::SlowMessage, Fault::Pause, Fault::Crash];
+const ANY_REQUEST: [Fault; 5] =
+    [Fault::SlowMessage, Fault::Pause, Fault::Crash, Fault::Outage, Fault::LeaderChange];
 /// The further faults of a write.
 const WRITE: [Fault; 3] = [Fault::LostRequest, Fault::LostResponse, Fault::DelayedWrite];
 
@@ -54,8 +55,9 @@ pub struct SimKv {
 
 impl SimKv {
     /// Makes `fault` happen to the next request, watch event or renewal of this client that can have it,
-    /// whatever the schedule and the settings say. A pause or an outage of renewals lasts a second longer
-    /// than the longest TTL so far, and any other fault lasts a second.
+    /// whatever the schedule and the settings say. A pause or a loss of renewals lasts a second longer than
+    /// the longest TTL so far. An outage lasts 30 seconds, in which calls and watches fail at once. Any other
+    /// fault lasts a second.
     ///
     /// ```
     /// use oxetcd_api::etcdserverpb::{PutRequest, TxnRequest};
@@ -85,7 +87,7 @@ impl SimKv {
     }
 
     fn new_call<F>(&self, text: String, faults: &[Fault], apply: F) -> Call<F> {
-        Call { client: self.client, text, faults: [&ANY_REQUEST, faults].concat(), apply }
+        Call { client: self.client, text, faults: [&ANY_REQUEST, faults].concat(), apply, watch_from: None }
     }
 
     /// Returns a future that sends a request when it is first polled, as a real client's does. The arguments
@@ -101,13 +103,17 @@ impl SimKv {
         async move {
             let (reply, response) = oneshot::channel();
             kv.world().send(call, reply);
-            match response.await {
-                Ok(result) => result,
-                // The client has crashed, and its tasks are about to be dropped.
-                Err(oneshot::Canceled) => future::pending().await,
-            }
+            receive(response).await
         }
         .boxed()
+    }
+}
+
+async fn receive<T>(response: oneshot::Receiver<Result<T, SimError>>) -> Result<T, SimError> {
+    match response.await {
+        Ok(result) => result,
+        // The client has crashed, and its tasks are about to be dropped.
+        Err(oneshot::Canceled) => future::pending().await,
     }
 }
 
@@ -149,6 +155,7 @@ impl Kv for SimKv {
         faults.extend(reads_the_past(&request).then_some(Fault::Compaction));
         faults.extend(is_serializable(&request).then_some(Fault::StaleRead));
         self.call(describe::txn(&request, None), &faults, move |world, lag| {
+            check::limits(&request, world.max_txn_ops, world.max_request_bytes)?;
             let response = world.history.with_lag(lag, |history| history.txn(&request))?;
             let text =
                 format!("{} (revision {})", describe::txn(&request, Some(&response)), response.revision());
@@ -157,30 +164,24 @@ impl Kv for SimKv {
     }
 
     /// As with a real client, the watch starts some time after this call, when its request reaches the store.
-    /// The request cannot be lost, because a real client would repeat it.
+    /// Later calls wait for that if the watch has no start revision. The request cannot be lost, because a
+    /// real client would repeat it.
     fn watch(&self, mut request: WatchCreateRequest) -> BoxStream<'static, Result<WatchResponse, SimError>> {
         let (responses, receiver) = mpsc::unbounded();
         let client = self.client;
         let text = format!("watch {}", describe::keys(&request.key, &request.range_end));
         let faults: &[Fault] = if request.start_revision > 0 { &[Fault::Compaction] } else { &[] };
+        let watch_from = Some(request.start_revision);
         let call = self.new_call(text.clone(), faults, move |world: &mut World, _| {
             let origin = if request.start_revision == 0 { "now, which is " } else { "" };
-            world
-                .history
-                .start_watch(&mut request)
-                .inspect_err(|error| _ = responses.unbounded_send(Err(*error)))?;
+            world.history.start_watch(&mut request)?;
             let text = format!("{text} from {origin}revision {}", request.start_revision);
             world.idle_watches.push(Watch { client, request, responses });
             Ok(((), text))
         });
-        self.world().send(call, oneshot::channel().0);
-        let kv = self.clone();
-        // A crash at this request drops the sender. The client must not see that as the end of the watch.
-        let crashed = future::poll_fn(move |_| match kv.world().clients[client].has_crashed {
-            true => std::task::Poll::Pending,
-            false => std::task::Poll::Ready(futures::stream::empty()),
-        });
-        receiver.map_err(SimError::Refused).chain(crashed.flatten_stream()).boxed()
+        let (reply, started) = oneshot::channel();
+        self.world().send(Call { watch_from, ..call }, reply);
+        receive(started).map_ok(|()| receiver).try_flatten_stream().boxed()
     }
 
     fn spawn(&self, work: BoxFuture<'static, ()>) {
@@ -201,8 +202,11 @@ impl Kv for SimKv {
         .boxed()
     }
 
-    fn is_compacted_error(&self, error: &SimError) -> bool {
-        *error == SimError::Refused(MemoryError::Compacted)
+    fn error_kind(&self, error: &SimError) -> ErrorKind {
+        match error {
+            SimError::Refused(error) => error.kind(),
+            SimError::Unavailable => ErrorKind::OutcomeUnknown,
+        }
     }
 }
 

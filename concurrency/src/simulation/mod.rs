@@ -28,24 +28,24 @@
 //! ```
 //!
 //! # What simulated code may not call
+//! Each client has a tokio runtime of its own, in virtual time. `tokio::spawn`, `tokio::time` and tokio's
+//! channels and locks work in it. Use `#[test]`, not `#[tokio::test]`, because runtimes cannot be nested.
+//!
 //! A schedule must determine the whole run. Otherwise a failure can neither shrink nor be replayed.
 //!
 //! | Instead of | Use |
 //! |---|---|
-//! | `Instant::now`, `Instant::elapsed`, `SystemTime` | [`Kv::now`](crate::Kv::now) |
-//! | a runtime's timers, `thread::sleep` | [`Kv::sleep`](crate::Kv::sleep) |
-//! | `tokio::spawn`, threads | [`Kv::spawn`](crate::Kv::spawn) |
-//! | `select!`, which picks a branch at random | `future::select`, `select_biased!`, tokio's `biased;` |
+//! | `std::time::Instant::now`, `SystemTime` | `tokio::time::Instant`, [`Kv::now`](crate::Kv::now) |
+//! | threads, `spawn_blocking`, `thread::sleep` | `tokio::spawn`, `tokio::time::sleep` |
+//! | `select!`, which picks a branch at random | tokio's `biased;`, `select_biased!`, `future::select` |
+//! | tokio's `watch`, which wakes several receivers in a random order | one receiver, `broadcast`, `Notify` |
 //! | random numbers and ids, the order of a `HashMap` | arguments, a fixed seed, a `BTreeMap` |
 //! | files, sockets, `block_on`, state that outlives a run | a fake that the test creates in each run |
-//!
-//! Async channels and locks work if they need no runtime, as those of `futures` and `tokio::sync` do.
-//! Use `#[test]`, not `#[tokio::test]`. Inside a runtime, tokio's channels and locks eventually yield to that
-//! runtime, which the simulation reports as a deadlock.
 
 mod cluster;
 mod describe;
 mod executor;
+mod host;
 mod kv;
 mod network;
 mod report;
@@ -63,10 +63,13 @@ pub use shrink::Schedules;
 use proptest::test_runner::{Config, TestCaseError, TestError, TestRunner};
 use schedule::Decider;
 use std::{cell::RefCell, panic::Location};
+use world::World;
 
 const DEFAULT_CASES: u32 = 2000;
 const DEFAULT_MAX_STEPS: u64 = 100_000;
 const MAX_SHRINK_RUNS: u32 = 5000;
+/// How often a failure is replayed to see whether its schedule determines it.
+const REPLAYS: usize = 8;
 
 /// The settings of a simulation, and the ways to run a test in it.
 ///
@@ -78,6 +81,8 @@ pub struct Simulation {
     faults: Vec<Fault>,
     cases: u32,
     max_steps: u64,
+    max_txn_ops: usize,
+    max_request_bytes: usize,
 }
 
 impl Default for Simulation {
@@ -89,7 +94,13 @@ impl Default for Simulation {
 impl Simulation {
     /// Creates a simulation with every kind of [`Fault`].
     pub fn new() -> Self {
-        Simulation { faults: Fault::ALL.to_vec(), cases: DEFAULT_CASES, max_steps: DEFAULT_MAX_STEPS }
+        Simulation {
+            faults: Fault::ALL.to_vec(),
+            cases: DEFAULT_CASES,
+            max_steps: DEFAULT_MAX_STEPS,
+            max_txn_ops: 128,
+            max_request_bytes: 1536 * 1024,
+        }
     }
 
     /// Switches one kind of fault off.
@@ -115,6 +126,14 @@ impl Simulation {
     /// three steps.
     pub fn max_steps(mut self, max_steps: u64) -> Self {
         self.max_steps = max_steps;
+        self
+    }
+
+    /// Sets the limits of a transaction, as a member's `--max-txn-ops` and `--max-request-bytes` do. The
+    /// defaults are etcd's: 128 operations and 1.5 MiB.
+    pub fn limits(mut self, max_txn_ops: usize, max_request_bytes: usize) -> Self {
+        self.max_txn_ops = max_txn_ops;
+        self.max_request_bytes = max_request_bytes;
         self
     }
 
@@ -161,18 +180,36 @@ impl Simulation {
     ///
     /// # Errors
     /// When the test or a client panics, or the test cannot finish.
+    ///
+    /// # Panics
+    /// Inside a tokio runtime.
     pub fn run(&self, schedule: &Schedule, test: impl AsyncFnOnce(Cluster)) -> Result<Trace, Failure> {
-        let cluster = Cluster::new(Decider::new(schedule, &self.faults));
+        self.run_and_measure(schedule, test).0
+    }
+
+    /// Also returns the length of the run, in exchanges with the store.
+    fn run_and_measure(
+        &self,
+        schedule: &Schedule,
+        test: impl AsyncFnOnce(Cluster),
+    ) -> (Result<Trace, Failure>, u64) {
+        assert!(
+            tokio::runtime::Handle::try_current().is_err(),
+            "a simulation starts its own tokio runtimes: use `#[test]`, not `#[tokio::test]`"
+        );
+        let decider = Decider::new(schedule, &self.faults);
+        let cluster = Cluster::new(World::new(decider, self.max_txn_ops, self.max_request_bytes));
         // The closure is called inside the future, so that the executor also catches a panic of that call.
         let main_task = async { test(cluster.clone()).await };
         let outcome = executor::run(&cluster, main_task, self.max_steps);
         let mut world = cluster.world();
         schedule.record(world.decider.take_log(), outcome.is_err());
         let trace = std::mem::take(&mut world.trace);
-        match outcome {
+        let outcome = match outcome {
             Ok(()) => Ok(trace),
             Err(error) => Err(Failure { reason: error.to_string(), trace, schedule: schedule.clone() }),
-        }
+        };
+        (outcome, world.decider.length())
     }
 
     fn search(&self, mut config: Config, test: &impl AsyncFn(Cluster)) -> Option<Failure> {
@@ -183,8 +220,10 @@ impl Simulation {
         if std::env::var_os("PROPTEST_MAX_SHRINK_ITERS").is_none() {
             config.max_shrink_iters = MAX_SHRINK_RUNS;
         }
+        let (_, length) = self.run_and_measure(&Schedule::default(), test);
+        let schedules = Schedules { length: length.try_into().unwrap_or(u16::MAX) };
         let last_failure = RefCell::new(None);
-        let outcome = TestRunner::new(config).run(&Schedules(()), |schedule| {
+        let outcome = TestRunner::new(config).run(&schedules, |schedule| {
             let Err(failure) = self.run(&schedule, test) else { return Ok(()) };
             last_failure.replace(Some(failure));
             Err(TestCaseError::fail("the simulation failed"))
@@ -194,10 +233,11 @@ impl Simulation {
             (Err(TestError::Fail(..)), Some(failure)) => failure,
             (Err(error), _) => panic!("proptest could not run the simulation: {error}"),
         };
-        let again = self.run(&failure.schedule, test);
-        if !again.is_err_and(|again| again.trace == failure.trace) {
-            failure.reason += "\n\nThe test is not deterministic: the same schedule gave a different run. See \
-                \"What simulated code may not call\" in the documentation of `oxetcd_concurrency::simulation`.";
+        let repeats = |_| self.run(&failure.schedule, test).is_err_and(|again| again.trace == failure.trace);
+        if !(0..REPLAYS).all(repeats) {
+            failure.reason += "\n\nThe test is not deterministic: the same schedule gave a different run. A likely \
+                cause is tokio's own randomness, as in `select!` without `biased;`. See \"What simulated code may \
+                not call\" in the documentation of `oxetcd_concurrency::simulation`.";
         }
         Some(failure)
     }

@@ -8,12 +8,15 @@
 use super::{
     describe,
     kv::SimError,
-    schedule::{Disturbance, Fault, Site},
+    schedule::{Disturbance, Fault, Site, Symptom},
     world::{ClientId, Event, LATENCY, TEST, Watch, World},
 };
 use crate::MemoryError;
 use futures::channel::oneshot;
 use std::time::Duration;
+
+/// How long a member waits for a quorum, with etcd's default election timeout.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(7);
 
 type Reply<T> = oneshot::Sender<Result<T, SimError>>;
 /// A response, and a description of the request with that response.
@@ -28,9 +31,44 @@ pub(super) struct Call<F> {
     pub(super) faults: Vec<Fault>,
     /// Applies the request. Its second argument is how many revisions the serving member is behind.
     pub(super) apply: F,
+    /// The start revision, if the call creates a watch.
+    pub(super) watch_from: Option<i64>,
+}
+
+/// A time in which the cluster serves no client. A change of leader is a short outage.
+#[derive(Clone, Copy)]
+pub(super) struct Outage {
+    since: Duration,
+    pub(super) until: Duration,
+    symptom: Symptom,
 }
 
 impl World {
+    /// Returns the current outage, which never affects the test itself.
+    pub(super) fn outage_for(&self, client: ClientId) -> Option<Outage> {
+        self.last_outage.filter(|outage| client != TEST && self.now < outage.until)
+    }
+
+    pub(super) fn begin_outage(&mut self, disturbance: Disturbance) {
+        let duration = disturbance.duration();
+        let is_election = disturbance.fault == Some(Fault::LeaderChange);
+        let symptom = if is_election { Symptom::Hangs } else { disturbance.symptom };
+        self.log_store(match symptom {
+            _ if is_election => format!("CHANGES ITS LEADER, which takes {duration:?}"),
+            Symptom::Rejects => format!("has an OUTAGE of {duration:?}, in which calls and watches fail"),
+            Symptom::TimesOut => format!("has an OUTAGE of {duration:?}, in which calls time out"),
+            Symptom::Hangs => format!("has an OUTAGE of {duration:?}, in which calls hang"),
+        });
+        let until = self.now + duration;
+        self.last_outage = Some(Outage { since: self.now, until, symptom });
+        self.extend_leases(until);
+        self.deliver_at(until, |world| {
+            world.log_store("has a new leader, which gives each lease its full TTL".to_owned());
+            world.notify_watches();
+        });
+        self.notify_watches();
+    }
+
     fn deliver_at(&mut self, time: Duration, arrive: impl FnOnce(&mut World) + Send + 'static) {
         self.queue_at(time, Event::Message(Box::new(arrive)));
     }
@@ -60,8 +98,63 @@ impl World {
             self.notify_watches();
             return drop(reply.send(result));
         }
+        // As a real client does, it holds a request back until its earlier watches have started.
+        match self.clients[client].watches_start.filter(|time| *time >= self.now && call.watch_from.is_none())
+        {
+            Some(time) => self.deliver_at(time, |world| world.transmit(call, reply)),
+            None => self.transmit(call, reply),
+        }
+    }
+
+    /// Makes a request reach the store at `time`, after a compaction if `compacts` is set.
+    fn arrive_at<T, F>(&mut self, time: Duration, compacts: bool, call: Call<F>, reply: Reply<T>)
+    where
+        T: Send + 'static,
+        F: FnOnce(&mut World, i64) -> Applied<T> + Send + 'static,
+    {
+        if call.watch_from == Some(0) {
+            let start = &mut self.clients[call.client].watches_start;
+            *start = Some(time).max(*start);
+        }
+        self.deliver_at(time, move |world| {
+            if compacts {
+                world.compact_all();
+            }
+            world.serve(call, reply, 0);
+        });
+    }
+
+    /// Applies the current outage, or the schedule's fault, to a client's request.
+    fn transmit<T, F>(&mut self, call: Call<F>, reply: Reply<T>)
+    where
+        T: Send + 'static,
+        F: FnOnce(&mut World, i64) -> Applied<T> + Send + 'static,
+    {
+        let client = call.client;
+        if self.clients[client].has_crashed {
+            return;
+        }
+        if let Some(outage) = self.outage_for(client) {
+            let delay = match outage.symptom {
+                // Failures slow down, so that a client that retries without a pause does not use up the steps.
+                Symptom::Rejects => {
+                    Duration::from_millis(1 + (self.now - outage.since).as_millis().min(4000) as u64 / 4)
+                }
+                Symptom::TimesOut if call.watch_from.is_none() => REQUEST_TIMEOUT,
+                _ => {
+                    self.log(client, format!("sends a request that waits for a leader: {}", call.text));
+                    return self.arrive_at(outage.until.max(self.resume_time(client)), false, call, reply);
+                }
+            };
+            self.log(
+                client,
+                format!("{}: there is no leader, and the call fails after {delay:?}", call.text),
+            );
+            return self.reply_after(delay, reply, Err(SimError::Unavailable));
+        }
+        self.decider.note_request(client, &call.text);
         let Some(disturbance) = self.decide(client, Site::Request, &call.faults) else {
-            return self.deliver_at(self.resume_time(client), move |world| world.serve(call, reply, 0));
+            return self.arrive_at(self.resume_time(client), false, call, reply);
         };
         let duration = disturbance.duration();
         let text = &call.text;
@@ -73,7 +166,11 @@ impl World {
             Some(Fault::Pause) => {
                 self.clients[client].paused_until = self.now + duration;
                 self.log(client, format!("PAUSES for {duration:?} just before it sends: {text}"));
-                self.deliver_at(self.now + duration, move |world| world.serve(call, reply, 0));
+                self.arrive_at(self.now + duration, false, call, reply);
+            }
+            Some(Fault::Outage | Fault::LeaderChange) => {
+                self.begin_outage(disturbance);
+                self.transmit(call, reply);
             }
             Some(Fault::LostRequest) => {
                 self.log(
@@ -111,12 +208,8 @@ impl World {
             // What remains is a delay of the request, with or without a compaction before it arrives.
             fault => {
                 self.log(client, format!("sends a request that takes {duration:?} to arrive: {text}"));
-                self.deliver_at(self.resume_time(client) + duration, move |world| {
-                    if fault == Some(Fault::Compaction) {
-                        world.compact_all();
-                    }
-                    world.serve(call, reply, 0);
-                });
+                let compacts = fault == Some(Fault::Compaction);
+                self.arrive_at(self.resume_time(client) + duration, compacts, call, reply);
             }
         }
     }
@@ -170,6 +263,16 @@ impl World {
             if watch.responses.is_closed() {
                 continue;
             }
+            if let Some(outage) = self.outage_for(watch.client) {
+                if outage.symptom == Symptom::Rejects {
+                    let keys = describe::keys(&watch.request.key, &watch.request.range_end);
+                    self.log(watch.client, format!("watch of {keys} ends with an error: there is no leader"));
+                    _ = watch.responses.unbounded_send(Err(SimError::Unavailable));
+                } else {
+                    self.idle_watches.push(watch);
+                }
+                continue;
+            }
             let mut advanced = watch.request.clone();
             if self.history.advance(&mut advanced).is_none() {
                 // A watch that keeps up is not affected by a compaction of other keys' changes.
@@ -178,8 +281,13 @@ impl World {
             } else if watch.client == TEST {
                 self.deliver_events(watch, None);
             } else {
-                let faults = [Fault::SlowMessage, Fault::Compaction];
+                let faults = [Fault::SlowMessage, Fault::Compaction, Fault::Outage];
                 let disturbance = self.decide(watch.client, Site::WatchEvent, &faults);
+                if let Some(outage @ Disturbance { fault: Some(Fault::Outage), .. }) = disturbance {
+                    self.idle_watches.push(watch);
+                    self.begin_outage(outage);
+                    continue;
+                }
                 let time = self.now + LATENCY + disturbance.map_or(Duration::ZERO, Disturbance::duration);
                 self.deliver_at(time, move |world| world.deliver_events(watch, disturbance));
             }

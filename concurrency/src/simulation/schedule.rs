@@ -25,7 +25,7 @@ pub enum Fault {
     /// after the client's leases have expired.
     DelayedWrite,
     /// A request, a response or a watch's events take up to five seconds, but arrive. A lease may also expire
-    /// that much later than its TTL, as after a leader election.
+    /// that much later than its TTL.
     SlowMessage,
     /// A serializable read is served by a member that is a few revisions behind. That is a range with
     /// `serializable` set, or a transaction without any other operation. In official etcd, this includes a
@@ -42,10 +42,16 @@ pub enum Fault {
     /// The store discards its history while a watch is disconnected, or before a read of a past revision
     /// arrives.
     Compaction,
+    /// The cluster serves no client for up to a minute. All calls fail at once and all watches end with an
+    /// error, or all calls fail after seven seconds, or they hang. No lease is renewed or expires meanwhile,
+    /// and afterwards each has its full TTL again.
+    Outage,
+    /// Calls and renewals wait for an election of a second or two, and each lease gets its full TTL again.
+    LeaderChange,
 }
 
 impl Fault {
-    pub(super) const ALL: [Fault; 9] = [
+    pub(super) const ALL: [Fault; 11] = [
         Fault::LostRequest,
         Fault::LostResponse,
         Fault::DelayedWrite,
@@ -55,11 +61,14 @@ impl Fault {
         Fault::Pause,
         Fault::Crash,
         Fault::Compaction,
+        Fault::Outage,
+        Fault::LeaderChange,
     ];
 }
 
 /// The durations of disturbances. Round numbers make a trace easier to read.
 pub(super) const DURATIONS_MS: [u64; 12] = [1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 2000, 5000];
+pub(super) const OUTAGES_MS: [u64; 6] = [2000, 5000, 10_000, 20_000, 40_000, 60_000];
 /// How many of [`DURATIONS_MS`] the delays of a healthy cluster use. Together they stay below the shortest
 /// TTL.
 const MESSAGE_DELAYS: u64 = 8;
@@ -67,6 +76,9 @@ const TASK_DELAYS: u64 = 5;
 /// The most faults in one run. The limit lets a client that retries succeed in the end. Most bugs need only
 /// one or two faults, and further faults tend to hide them.
 const FAULT_LIMITS: [u64; 7] = [1, 1, 1, 2, 2, 4, 8];
+/// In a seed, these bits say that the 16 bits above them are the length of the test. The length is part of the
+/// seed so that the seed alone repeats a run.
+const HAS_LENGTH: u64 = 0xa5 << 40;
 
 /// The kind of a decision point.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -76,15 +88,39 @@ pub(super) enum Site {
     WatchEvent,
     WakeUp,
     Renewal,
+    /// A lease is granted, which decides how late it will expire.
+    Grant,
+    /// A lease is about to expire.
     Expiry,
 }
 
-/// A decision point. Each client counts each kind of point separately, so that removing one disturbance
-/// leaves most of the others where they were.
+impl Site {
+    /// Returns whether a point of this kind begins an exchange with the store. The *length* of a run is the
+    /// number of such points.
+    fn is_exchange(self) -> bool {
+        matches!(self, Site::Request | Site::WatchEvent | Site::Renewal)
+    }
+}
+
+/// How a client notices an outage.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Symptom {
+    /// Calls and watches fail, as with `require_leader` at a member without a leader.
+    Rejects,
+    /// Calls fail when the member's request timeout has passed.
+    TimesOut,
+    /// Calls wait, as when no member can be reached.
+    Hangs,
+}
+
+/// A decision point. Each client counts its points separately for each site and each shape, so that removing
+/// one disturbance leaves most of the others where they were.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Point {
     pub(super) client: usize,
     pub(super) site: Site,
+    /// The [`shape`] of the client's latest request.
+    shape: u64,
     pub(super) number: u64,
 }
 
@@ -93,6 +129,8 @@ pub(super) struct Disturbance {
     /// `None` is the short delay of a healthy cluster.
     pub(super) fault: Option<Fault>,
     pub(super) duration_ms: u64,
+    /// Matters only for an outage.
+    pub(super) symptom: Symptom,
 }
 
 impl Disturbance {
@@ -128,6 +166,11 @@ impl Schedule {
     /// Creates the random schedule with this seed. A later release may derive another schedule from it.
     pub fn from_seed(seed: u64) -> Self {
         Schedule { seed: Some(seed), ..Schedule::default() }
+    }
+
+    /// Creates a random schedule that spreads its faults over a test of this length; 0 is unknown.
+    pub(super) fn for_length(random: u64, length: u16) -> Self {
+        Schedule::from_seed(u64::from(length) << 48 | HAS_LENGTH | random >> 24)
     }
 
     pub(super) fn seed(&self) -> Option<u64> {
@@ -183,12 +226,31 @@ impl Random {
     }
 }
 
+/// Hashes the description of a request without its numbers, and with only the first word of each key or value.
+fn shape(text: &str) -> u64 {
+    let parts = text.split('"').enumerate().map(|(number, part)| match number % 2 {
+        0 => part,
+        _ => part
+            .split(|letter: char| !letter.is_ascii_alphabetic())
+            .find(|word| !word.is_empty())
+            .unwrap_or(""),
+    });
+    let letters = parts.flat_map(str::bytes).filter(|letter| !letter.is_ascii_digit());
+    letters.fold(0, |hash, letter| hash.wrapping_mul(131).wrapping_add(letter.into()))
+}
+
 /// The character of a random schedule. Each has its own rates and only some kinds of fault ("swarm testing"):
 /// if all kinds were always active, early crashes would hide the bugs that need a client to get far.
 struct Profile {
     seed: u64,
     faults: Vec<Fault>,
-    /// One in so many points has a fault of each active kind. Low rates reach the end of a long test.
+    /// The exchanges with the store that pass before the first fault. Without them, a long run would spend its
+    /// few faults early.
+    quiet_exchanges: u64,
+    /// Whether only the first two points of each [`shape`] have faults. A program that has looped for a long
+    /// time runs new code when it sends a new kind of request.
+    wants_new_shapes: bool,
+    /// One in so many points has a fault of each active kind.
     fault_interval: u64,
     faults_left: u64,
     delay_interval: u64,
@@ -201,9 +263,21 @@ impl Profile {
         let mut random = Random(seed);
         let certain = (!enabled.is_empty()).then(|| random.pick(enabled));
         let faults = enabled.iter().copied().filter(|fault| random.one_in(5) || certain == Some(*fault));
+        let faults = faults.collect();
+        let length = match seed >> 48 {
+            length @ 1.. if seed & 0xff << 40 == HAS_LENGTH => length,
+            _ => random.pick(&[4, 8, 16, 32, 64, 256, 1024]),
+        };
+        let start = random.next() % length;
+        let (quiet_exchanges, wants_new_shapes) =
+            random.pick(&[(0, false), (start, false), (start, false), (start / 2, true), (start / 2, true)]);
+        let is_aimed = quiet_exchanges > 0 || wants_new_shapes;
+        let intervals: &[u64] = if is_aimed { &[2, 2, 4, 8] } else { &[2, 4, 8, 8, 16, 32, 128, 512] };
         Profile {
-            faults: faults.collect(),
-            fault_interval: random.pick(&[2, 4, 8, 8, 16, 32, 128, 512]),
+            faults,
+            quiet_exchanges,
+            wants_new_shapes,
+            fault_interval: random.pick(intervals),
             faults_left: random.pick(&FAULT_LIMITS),
             delay_interval: random.pick(&[2, 2, 4, 16, 128]),
             delays: 1 + random.next() % MESSAGE_DELAYS,
@@ -213,10 +287,12 @@ impl Profile {
 
     fn decide(&mut self, point: Point, possible: &[Fault], longest_ttl_ms: u64) -> Option<Disturbance> {
         let mut random = Random(self.seed);
-        for part in [point.client as u64, point.site as u64, point.number] {
+        for part in [point.client as u64, point.site as u64, point.shape, point.number] {
             random = Random(random.next() ^ part);
         }
-        let candidates = possible.iter().copied().filter(|fault| self.faults.contains(fault));
+        let is_placed = self.quiet_exchanges == 0 && (!self.wants_new_shapes || point.number < 2);
+        self.quiet_exchanges = self.quiet_exchanges.saturating_sub(point.site.is_exchange().into());
+        let candidates = possible.iter().copied().filter(|fault| is_placed && self.faults.contains(fault));
         // Wake-ups are frequent, and a fault there is often the same as a fault at the next request.
         let interval = self.fault_interval * if point.site == Site::WakeUp { 4 } else { 1 };
         let drawn: Vec<_> = candidates.filter(|_| random.one_in(interval)).collect();
@@ -228,17 +304,24 @@ impl Profile {
                 Fault::Pause | Fault::LostRenewals if !random.one_in(4) => beyond_ttl_ms,
                 Fault::DelayedWrite if longest_ttl_ms > 0 && random.one_in(2) => beyond_ttl_ms,
                 Fault::SlowMessage => random.pick(&DURATIONS_MS[MESSAGE_DELAYS as usize..]),
+                Fault::Outage => random.pick(&OUTAGES_MS),
+                Fault::LeaderChange => random.pick(&[1000, 2000]),
                 _ => random.pick(&DURATIONS_MS),
             };
-            return Some(Disturbance { fault: Some(fault), duration_ms });
+            let symptom = random.pick(&[Symptom::Rejects, Symptom::TimesOut, Symptom::Hangs]);
+            return Some(Disturbance { fault: Some(fault), duration_ms, symptom });
         }
         let delays = match point.site {
-            Site::Renewal => return None,
+            Site::Renewal | Site::Expiry => return None,
             Site::WakeUp => self.delays.min(TASK_DELAYS),
             _ => self.delays,
         };
         let duration_ms = random.pick(&DURATIONS_MS[..delays as usize]);
-        random.one_in(self.delay_interval).then_some(Disturbance { fault: None, duration_ms })
+        random.one_in(self.delay_interval).then_some(Disturbance {
+            fault: None,
+            duration_ms,
+            symptom: Symptom::Hangs,
+        })
     }
 }
 
@@ -252,7 +335,9 @@ pub(super) struct Decider {
     source: Source,
     enabled: Vec<Fault>,
     /// The number of points that each client has passed.
-    counts: BTreeMap<(usize, Site), u64>,
+    counts: BTreeMap<(usize, Site, u64), u64>,
+    /// The shape of each client's latest request.
+    shapes: BTreeMap<usize, u64>,
     /// The faults that the test has injected into each client, and that have not happened yet.
     injected: BTreeMap<usize, VecDeque<Fault>>,
     longest_ttl_ms: u64,
@@ -269,6 +354,7 @@ impl Decider {
             source,
             enabled: enabled.to_vec(),
             counts: BTreeMap::new(),
+            shapes: BTreeMap::new(),
             injected: BTreeMap::new(),
             longest_ttl_ms: 0,
             log: Log::new(),
@@ -278,17 +364,21 @@ impl Decider {
     /// Decides what happens at the client's next point of this kind, where only the `possible` faults make
     /// sense.
     pub(super) fn decide(&mut self, client: usize, site: Site, possible: &[Fault]) -> Option<Disturbance> {
-        let count = self.counts.entry((client, site)).or_default();
-        let point = Point { client, site, number: *count };
+        let shape = self.shapes.get(&client).copied().unwrap_or_default();
+        let count = self.counts.entry((client, site, shape)).or_default();
+        let point = Point { client, site, shape, number: *count };
         *count += 1;
         if let Some(injected) = self.injected.get_mut(&client)
-            && matches!(site, Site::Request | Site::WatchEvent | Site::Renewal)
+            && site.is_exchange()
             && let Some(at) = injected.iter().position(|fault| possible.contains(fault))
         {
             let fault = injected.remove(at);
-            let outlasts_leases = matches!(fault, Some(Fault::Pause | Fault::LostRenewals));
-            let duration_ms = 1000 + if outlasts_leases { self.longest_ttl_ms } else { 0 };
-            return Some(Disturbance { fault, duration_ms });
+            let duration_ms = match fault {
+                Some(Fault::Pause | Fault::LostRenewals) => 1000 + self.longest_ttl_ms,
+                Some(Fault::Outage) => 30_000,
+                _ => 1000,
+            };
+            return Some(Disturbance { fault, duration_ms, symptom: Symptom::Rejects });
         }
         let disturbance = match &mut self.source {
             Source::Random(profile) => profile.decide(point, possible, self.longest_ttl_ms)?,
@@ -305,6 +395,16 @@ impl Decider {
 
     pub(super) fn inject(&mut self, client: usize, fault: Fault) {
         self.injected.entry(client).or_default().push_back(fault);
+    }
+
+    /// Notes the description of the request that the client's next point is about.
+    pub(super) fn note_request(&mut self, client: usize, text: &str) {
+        self.shapes.insert(client, shape(text));
+    }
+
+    /// Returns the length of the run so far.
+    pub(super) fn length(&self) -> u64 {
+        self.counts.iter().filter(|((_, site, _), _)| site.is_exchange()).map(|(_, count)| count).sum()
     }
 
     /// Notes the TTL of a lease, so that later pauses can outlast it.

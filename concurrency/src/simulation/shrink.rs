@@ -1,26 +1,29 @@
 //! The proptest strategy for schedules, and how a failing schedule shrinks.
 //!
 //! Shrinking edits the list of disturbances that the failing run has met. An edit is kept if the test still
-//! fails. Every edit makes the list shorter, or a disturbance earlier or briefer, so the process ends.
+//! fails. Every edit makes the list shorter, or a disturbance earlier, briefer or milder, so the process ends.
 
-use super::schedule::{DURATIONS_MS, Log, Schedule};
+use super::schedule::{DURATIONS_MS, Fault, Log, OUTAGES_MS, Schedule};
 use proptest::{
     arbitrary::{Arbitrary, any},
     strategy::{NewTree, Strategy, ValueTree},
     test_runner::TestRunner,
 };
-use std::ops::Range;
+use std::{iter, ops::Range};
 
 /// The strategy that `any::<Schedule>()` returns.
 #[derive(Clone, Copy, Debug)]
-pub struct Schedules(pub(super) ());
+pub struct Schedules {
+    /// The length of the test without faults, or 0 if it is unknown.
+    pub(super) length: u16,
+}
 
 impl Arbitrary for Schedule {
     type Parameters = ();
     type Strategy = Schedules;
 
     fn arbitrary_with((): ()) -> Schedules {
-        Schedules(())
+        Schedules { length: 0 }
     }
 }
 
@@ -29,7 +32,7 @@ impl Strategy for Schedules {
     type Value = Schedule;
 
     fn new_tree(&self, runner: &mut TestRunner) -> NewTree<Self> {
-        let current = Schedule::from_seed(any::<u64>().new_tree(runner)?.current());
+        let current = Schedule::for_length(any::<u64>().new_tree(runner)?.current(), self.length);
         Ok(Box::new(Shrinker {
             current,
             best: Log::new(),
@@ -54,6 +57,8 @@ enum Edit {
         at: usize,
         other: usize,
     },
+    /// Replaces an outage with the loss of one request.
+    LoseRequest(usize),
     MoveEarlier {
         at: usize,
         points: u64,
@@ -79,11 +84,16 @@ impl Edit {
         }
         for (at, (point, disturbance)) in log.iter().enumerate() {
             edits.extend(disturbance.fault.map(|_| Edit::RemoveWithRetry(at)));
+            edits.extend((disturbance.fault == Some(Fault::Outage)).then_some(Edit::LoseRequest(at)));
             let neighbors = [point.client - 1, point.client + 1];
             edits.extend(neighbors.map(|other| Edit::RemoveAndSwap { at, other }));
-            edits.extend((1..=point.number.min(3)).map(|points| Edit::MoveEarlier { at, points }));
-            let shorter =
-                DURATIONS_MS.into_iter().filter(|duration_ms| *duration_ms < disturbance.duration_ms);
+            let halves = iter::successors(Some(point.number), |points| Some(points / 2));
+            let distances = halves.take_while(|points| *points > 3).chain(1..=point.number.min(3));
+            edits.extend(distances.map(|points| Edit::MoveEarlier { at, points }));
+            let durations = DURATIONS_MS
+                .into_iter()
+                .chain(OUTAGES_MS.into_iter().filter(|long| !DURATIONS_MS.contains(long)));
+            let shorter = durations.filter(|duration_ms| *duration_ms < disturbance.duration_ms);
             edits.extend(shorter.map(|duration_ms| Edit::Shorten { at, duration_ms }));
         }
         edits
@@ -108,6 +118,10 @@ impl Edit {
                         point.client = removed.client;
                     }
                 }
+            }
+            Edit::LoseRequest(at) => {
+                log[at].1.fault = Some(Fault::LostRequest);
+                log[at].1.duration_ms = DURATIONS_MS[0];
             }
             Edit::MoveEarlier { at, points } => log[at].0.number -= points,
             Edit::Shorten { at, duration_ms } => log[at].1.duration_ms = duration_ms,

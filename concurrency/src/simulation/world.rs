@@ -6,6 +6,8 @@
 
 use super::{
     describe,
+    kv::SimError,
+    network::Outage,
     report::Trace,
     schedule::{Decider, Disturbance, Fault, Site},
 };
@@ -20,7 +22,6 @@ use oxetcd_api::{
 };
 use std::{
     collections::BTreeMap,
-    sync::LazyLock,
     time::{Duration, Instant},
 };
 
@@ -31,17 +32,16 @@ pub(super) type TaskId = usize;
 pub(super) const TEST: ClientId = 0;
 /// How long a response or a watch event takes at least. Without it, a client that polls would stop the clock.
 pub(super) const LATENCY: Duration = Duration::from_millis(1);
-/// How long `settle` waits for clients that never become idle.
+/// How long `settle` waits for tokio timers, which it cannot see, and for clients that never become idle.
 const SETTLE_TIME: Duration = Duration::from_secs(60);
 /// Longer sleeps never end. The limit keeps virtual time within the range of `Instant` on every platform.
-const END_OF_TIME: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
-
-/// The `Instant` that stands for the start of every run. The standard library has no other way to make one.
-static ORIGIN: LazyLock<Instant> = LazyLock::new(Instant::now);
+pub(super) const END_OF_TIME: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 
 pub(super) enum Event {
     /// A task that was woken gets its turn.
     Poll(TaskId),
+    /// The tokio tasks of a client get their turn.
+    Run(ClientId),
     /// A message arrives, at the store or at a client.
     Message(Box<dyn FnOnce(&mut World) + Send>),
     Timer(oneshot::Sender<()>),
@@ -66,6 +66,8 @@ pub(super) struct Client {
     pub(super) has_returned: bool,
     /// Whether the client's handle has been polled.
     pub(super) is_awaited: bool,
+    /// When the last of the client's watches without a start revision reaches the store.
+    pub(super) watches_start: Option<Duration>,
 }
 
 struct Lease {
@@ -97,11 +99,20 @@ pub(super) struct Watch {
     pub(super) client: ClientId,
     /// Its start revision is the first that the client has not received.
     pub(super) request: WatchCreateRequest,
-    pub(super) responses: mpsc::UnboundedSender<Result<WatchResponse, MemoryError>>,
+    pub(super) responses: mpsc::UnboundedSender<Result<WatchResponse, SimError>>,
 }
 
 pub(super) struct World {
+    /// The `Instant` that stands for the start of the run.
+    pub(super) origin: Instant,
     pub(super) now: Duration,
+    /// When something other than a routine renewal last happened.
+    pub(super) busy_at: Duration,
+    /// Whether only renewals have happened for so long that further delays and faults would show nothing new.
+    pub(super) is_dormant: bool,
+    pub(super) last_outage: Option<Outage>,
+    pub(super) max_txn_ops: usize,
+    pub(super) max_request_bytes: usize,
     /// Future events by their time, and then by the order in which they were queued.
     queue: BTreeMap<(Duration, u64), Event>,
     queued_count: u64,
@@ -119,9 +130,15 @@ pub(super) struct World {
 }
 
 impl World {
-    pub(super) fn new(decider: Decider) -> Self {
+    pub(super) fn new(decider: Decider, max_txn_ops: usize, max_request_bytes: usize) -> Self {
         World {
+            origin: Instant::now(),
             now: Duration::ZERO,
+            busy_at: Duration::ZERO,
+            is_dormant: false,
+            last_outage: None,
+            max_txn_ops,
+            max_request_bytes,
             queue: BTreeMap::new(),
             queued_count: 0,
             history: History::new(),
@@ -136,7 +153,7 @@ impl World {
     }
 
     pub(super) fn instant(&self) -> Instant {
-        *ORIGIN + self.now
+        self.origin + self.now
     }
 
     pub(super) fn log(&mut self, client: ClientId, text: String) {
@@ -152,18 +169,18 @@ impl World {
         self.queue.insert((time, self.queued_count), event);
     }
 
+    /// Returns the time of the next event, if there is one.
+    pub(super) fn next_time(&mut self) -> Option<Duration> {
+        while self.queue.first_entry()?.get().is_canceled() {
+            self.queue.pop_first();
+        }
+        self.queue.keys().next().map(|(time, _)| *time).filter(|time| *time <= END_OF_TIME)
+    }
+
     /// Takes the next event from the queue, and advances the clock to its time.
     pub(super) fn next_event(&mut self) -> Option<Event> {
-        loop {
-            let ((time, _), event) = self.queue.pop_first()?;
-            if time > END_OF_TIME {
-                return None;
-            }
-            if !event.is_canceled() {
-                self.now = time;
-                return Some(event);
-            }
-        }
+        self.now = self.next_time()?.max(self.now);
+        self.queue.pop_first().map(|(_, event)| event)
     }
 
     pub(super) fn sleep(&mut self, duration: Duration) -> oneshot::Receiver<()> {
@@ -177,19 +194,24 @@ impl World {
         self.now.max(self.clients[client].paused_until)
     }
 
+    /// Returns whether the client has not crashed, and is not paused.
+    pub(super) fn is_running(&self, client: ClientId) -> bool {
+        !self.clients[client].has_crashed && self.clients[client].paused_until <= self.now
+    }
+
     /// Asks the schedule what happens to a client. A paused client cannot pause again or crash, because a
     /// request that it has queued for the end of its pause would then be sent by a process that is not
     /// running.
     pub(super) fn decide(&mut self, client: ClientId, site: Site, possible: &[Fault]) -> Option<Disturbance> {
-        if client == TEST || self.clients[client].has_crashed {
+        if client == TEST || self.clients[client].has_crashed || self.is_dormant {
             return None;
         }
         let is_held_up = matches!(site, Site::Request | Site::WakeUp) && self.resume_time(client) > self.now;
         self.decider.decide(client, site, if is_held_up { &[] } else { possible })
     }
 
-    /// Queues the turn of a task that was woken, unless its client crashes first.
-    pub(super) fn wake(&mut self, client: ClientId, task: TaskId, mut delay: Duration) {
+    /// Queues the `turn` of a task that was woken, unless its client crashes first.
+    pub(super) fn wake(&mut self, client: ClientId, turn: Event, mut delay: Duration) {
         if let Some(disturbance) = self.decide(client, Site::WakeUp, &[Fault::Pause, Fault::Crash]) {
             let duration = disturbance.duration();
             match disturbance.fault {
@@ -207,13 +229,13 @@ impl World {
                 }
             }
         }
-        self.queue_at(self.resume_time(client) + delay, Event::Poll(task));
+        self.queue_at(self.resume_time(client) + delay, turn);
     }
 
     pub(super) fn grant(&mut self, owner: ClientId, ttl_s: i64) -> Result<(LeaseId, Duration), MemoryError> {
         let id = self.history.grant(ttl_s)?;
         self.decider.note_ttl(ttl_s.unsigned_abs());
-        let grace = self.decide(owner, Site::Expiry, &[Fault::SlowMessage]);
+        let grace = self.decide(owner, Site::Grant, &[Fault::SlowMessage]);
         let grace = grace.map_or(Duration::ZERO, Disturbance::duration);
         let lease =
             Lease { owner, ttl: Duration::from_secs(ttl_s.unsigned_abs()), grace, renewed_at: self.now };
@@ -235,10 +257,26 @@ impl World {
         if lease.deadline() > self.now {
             return self.queue_at(lease.deadline(), Event::Expire(id));
         }
-        let owner = self.clients[lease.owner].name.clone();
+        // A new leader delays an expiry the most if it comes just before it. The owner may have crashed.
+        let owner = lease.owner;
+        if owner != TEST
+            && let Some(election) = self.decider.decide(owner, Site::Expiry, &[Fault::LeaderChange])
+            && election.fault.is_some()
+        {
+            self.begin_outage(election);
+            return self.expire(id);
+        }
+        let owner = self.clients[owner].name.clone();
         if let Ok(effect) = self.revoke(id) {
             self.log_store(format!("expires lease {id} of {owner}, {effect}"));
             self.notify_watches();
+        }
+    }
+
+    /// Makes each lease last for its full TTL after `time`, as a new leader does.
+    pub(super) fn extend_leases(&mut self, time: Duration) {
+        for lease in self.leases.values_mut() {
+            lease.renewed_at = time;
         }
     }
 
@@ -264,24 +302,35 @@ impl World {
         if self.resume_time(client) > self.now {
             return self.queue_at(self.resume_time(client), Event::Renew(keep_alive));
         }
-        if let Some(valid_until) = valid_until {
-            if valid_until <= self.now {
-                // An expiry is in the trace already.
-                if self.leases.contains_key(&id) {
-                    self.log(client, format!("gives up on lease {id}, which was not renewed within its TTL"));
+        if valid_until.is_some_and(|valid_until| valid_until <= self.now) {
+            // An expiry is in the trace already.
+            if self.leases.contains_key(&id) {
+                self.log(client, format!("gives up on lease {id}, which was not renewed within its TTL"));
+            }
+            return;
+        }
+        let mut retry_at = None;
+        if valid_until.is_some() && self.outage_for(client).is_none() {
+            match self.decide(
+                client,
+                Site::Renewal,
+                &[Fault::LostRenewals, Fault::Outage, Fault::LeaderChange],
+            ) {
+                Some(loss @ Disturbance { fault: Some(Fault::LostRenewals), .. }) => {
+                    self.log(client, format!("CANNOT RENEW lease {id} for {:?}", loss.duration()));
+                    retry_at = Some(self.now + loss.duration());
                 }
-                return;
+                Some(outage) => self.begin_outage(outage),
+                None => {}
             }
-            if let Some(outage) = self.decide(client, Site::Renewal, &[Fault::LostRenewals]) {
-                self.log(client, format!("CANNOT RENEW lease {id} for {:?}", outage.duration()));
-                return self
-                    .queue_at(valid_until.min(self.now + outage.duration()), Event::Renew(keep_alive));
-            }
+        }
+        if let Some(time) = retry_at.or(self.outage_for(client).map(|outage| outage.until)) {
+            return self.queue_at(time.min(valid_until.unwrap_or(time)), Event::Renew(keep_alive));
         }
         let Some(lease) = self.leases.get_mut(&id) else {
             return self.log(client, format!("renew lease {id} -> error: {}", MemoryError::LeaseNotFound));
         };
-        lease.renewed_at = self.now;
+        lease.renewed_at = lease.renewed_at.max(self.now);
         let ttl = lease.ttl;
         _ = keep_alive
             .renewals
@@ -291,13 +340,12 @@ impl World {
         self.queue_at(self.now + ttl / 3, Event::Renew(keep_alive));
     }
 
-    /// Returns whether nothing more will happen by itself, except that leases are renewed.
+    /// Returns whether nothing more will happen by itself, except that leases are renewed, and that
+    /// tokio timers may fire.
     pub(super) fn is_idle(&self) -> bool {
         let is_routine = |keep_alive: &KeepAlive| {
-            let client = &self.clients[keep_alive.client];
-            let is_running = !client.has_crashed && client.paused_until <= self.now;
             let is_wanted = keep_alive.is_routine && !keep_alive.renewals.is_closed();
-            is_running && is_wanted && self.leases.contains_key(&keep_alive.lease)
+            self.is_running(keep_alive.client) && is_wanted && self.leases.contains_key(&keep_alive.lease)
         };
         let is_renewed = |id: LeaseId| {
             self.queue
@@ -305,7 +353,7 @@ impl World {
                 .any(|event| matches!(event, Event::Renew(keep_alive) if keep_alive.lease == id))
         };
         self.queue.range(..(END_OF_TIME, 0)).all(|(_, event)| match event {
-            Event::Poll(_) | Event::Message(_) => false,
+            Event::Poll(_) | Event::Run(_) | Event::Message(_) => false,
             Event::Timer(timer) => timer.is_canceled(),
             Event::Renew(keep_alive) => is_routine(keep_alive),
             Event::Expire(id) => !self.leases.contains_key(id) || is_renewed(*id),
@@ -315,6 +363,7 @@ impl World {
     /// Stops the faults, and returns a signal whose sender is dropped when the world has settled.
     pub(super) fn settle(&mut self) -> oneshot::Receiver<()> {
         self.decider.stop_faults();
+        self.busy_at = self.now;
         let pauses = self.clients.iter().map(|client| client.paused_until);
         let messages = self.queue.iter().filter(|(_, event)| matches!(event, Event::Message(_)));
         let arrivals = messages.map(|((time, _), _)| *time);
@@ -325,22 +374,24 @@ impl World {
         settled
     }
 
-    /// Completes the calls of `settle` that are due, and returns whether there were any.
-    pub(super) fn finish_settling(&mut self) -> bool {
-        let Some(limit) = self.settling.iter().map(|(limit, _)| *limit).min() else { return false };
-        if self.is_idle() {
-            self.settling.clear();
-            return true;
-        }
+    /// Returns when a call of `settle` is due, unless an event comes first.
+    pub(super) fn settle_time(&self) -> Option<Duration> {
+        let limit = self.settling.iter().map(|(limit, _)| *limit).min()?;
+        let is_idle = self.is_idle();
+        let due = self.now.max(if is_idle { limit.min(self.busy_at + SETTLE_TIME) } else { limit });
         // The limit is for clients that stay busy. It must not keep an abandoned lease from expiring, which
         // may have been granted after the limit was set.
         let next = self.queue.iter().find(|(_, event)| !event.is_canceled());
-        if next.is_some_and(|((time, _), event)| *time <= limit || matches!(event, Event::Expire(_))) {
-            return false;
-        }
-        self.now = self.now.max(limit);
-        self.settling.retain(|(limit, _)| *limit > self.now);
-        true
+        let is_preceded = next
+            .is_some_and(|((time, _), event)| *time <= due || !is_idle && matches!(event, Event::Expire(_)));
+        (!is_preceded).then_some(due)
+    }
+
+    /// Completes the calls of `settle` that are due at `time`.
+    pub(super) fn finish_settling(&mut self, time: Duration) {
+        self.now = time;
+        let is_idle = self.is_idle();
+        self.settling.retain(|(limit, _)| !is_idle && *limit > time);
     }
 
     /// Says who waits for what, with one line for each client that has not finished.
@@ -366,8 +417,8 @@ impl World {
             text += &format!("\n  {} waits for {waits}", client.name);
         }
         if has_unknown_wait {
-            text += "\nReal timers, threads and runtimes cannot wake simulated code. Use `Kv::sleep` and \
-                `Kv::spawn`, forward `sleep` in a wrapper of `Kv`, and use `#[test]`, not `#[tokio::test]`.";
+            text += "\nThreads, sockets and real timers cannot wake simulated code. A wrapper of `Kv` must \
+                forward `Kv::sleep`.";
         }
         text
     }

@@ -117,12 +117,14 @@ async fn follow<K: Kv>(kv: K, cache: Cache, bug: Option<Bug>) {
         loop {
             let mut watch =
                 kv.watch(WatchCreateRequest { start_revision, ..WatchCreateRequest::prefix("config/") });
+            let mut is_compacted = false;
             while let Some(Ok(response)) = watch.next().await {
+                is_compacted = response.canceled;
                 start_revision = response.compact_revision;
                 let changes = response.events.into_iter().filter_map(|event| event.kv);
                 cache.borrow_mut().extend(changes.map(|kv| (kv.key, kv.value)));
             }
-            if bug != Some(Bug::IgnoredCompaction) {
+            if !is_compacted || bug != Some(Bug::IgnoredCompaction) {
                 break;
             }
         }
@@ -250,6 +252,22 @@ fn finds_pages_that_are_read_at_several_revisions() {
 #[test]
 fn finds_a_service_that_does_not_register_again() {
     assert_found(Simulation::new(), Bug::NoSecondRegistration, &["the registry is wrong", "expires lease"]);
+}
+
+#[test]
+fn finds_a_bug_that_comes_after_many_other_calls() {
+    let failure = Simulation::new().cases(500).find_failure(async |cluster| {
+        let client = cluster.spawn("alice", async |kv| {
+            for number in 0..100 {
+                _ = kv.txn(txn(PutRequest::new(format!("log/{number}"), ""))).await;
+            }
+            increment(kv, "alice", Some(Bug::RepeatedIncrement)).await;
+        });
+        client.await;
+        assert!(number(cluster.get("counter").as_ref()) <= 1);
+    });
+    let schedule = format!("{:?}", failure.expect("the bug was not found").schedule);
+    assert!(schedule.ends_with("[LostResponse]") || schedule.ends_with("[DelayedWrite]"), "{schedule}");
 }
 
 fn check_corrected_programs(cases: u32) {

@@ -1,6 +1,9 @@
 //! The simulation itself: its determinism, its reports, and the limits of its faults.
 
-use crate::support::{ms, put, run, txn};
+use crate::{
+    support::{ms, put, run, txn},
+    tokio_code::report_ticks,
+};
 use futures::{FutureExt, StreamExt, executor::LocalPool, future};
 use oxetcd_api::etcdserverpb::{Compare, PutRequest, RangeRequest, TxnRequest, WatchCreateRequest};
 use oxetcd_concurrency::{
@@ -11,7 +14,7 @@ use std::{cell::Cell, collections::BTreeSet, process::Command, time::Duration};
 
 /// Each fault, and what a trace says about it. A slow message differs from a usual delay only by its
 /// duration.
-const FAULTS: [(Fault, &str); 9] = [
+const FAULTS: [(Fault, &str); 11] = [
     (Fault::LostRequest, "REQUEST IS LOST"),
     (Fault::LostResponse, "RESPONSE IS LOST"),
     (Fault::DelayedWrite, "STILL IN FLIGHT"),
@@ -21,6 +24,8 @@ const FAULTS: [(Fault, &str); 9] = [
     (Fault::Pause, "PAUSES"),
     (Fault::Crash, "CRASHES"),
     (Fault::Compaction, "COMPACTS"),
+    (Fault::Outage, "OUTAGE"),
+    (Fault::LeaderChange, "CHANGES ITS LEADER"),
 ];
 
 /// Takes two locks in the given order, and works for a while.
@@ -37,6 +42,7 @@ async fn lock_both(kv: SimKv, names: [&'static str; 2]) -> Result<(), Error<SimE
 /// Returns the traces of a test in which every kind of fault can happen.
 fn traces(simulation: &Simulation, count: u64) -> String {
     let test = async |cluster: Cluster| {
+        let _tokio_clients = ["carol", "dave"].map(|name| cluster.spawn(name, report_ticks));
         future::join_all(["alice", "bob"].map(|name| cluster.spawn(name, |kv| lock_both(kv, ["a", "b"]))))
             .await;
     };
@@ -60,7 +66,7 @@ fn a_seed_gives_the_same_trace_in_another_process() {
 #[test]
 fn each_fault_happens_only_if_it_is_switched_on() {
     for (fault, _) in FAULTS {
-        let traces = traces(&Simulation::new().only([fault]), 40);
+        let traces = traces(&Simulation::new().only([fault]), 100);
         for (other, words) in FAULTS {
             assert_eq!(traces.contains(words), other == fault, "{other:?} with only {fault:?}");
         }
@@ -81,7 +87,7 @@ fn a_healthy_cluster_keeps_the_contract() {
 
 #[test]
 fn a_watch_has_each_event_once_and_in_order_until_a_compaction_ends_it() {
-    Simulation::new().without(Fault::Crash).cases(300).check(async |cluster| {
+    Simulation::new().without(Fault::Crash).without(Fault::Outage).cases(300).check(async |cluster| {
         let watcher = cluster.spawn("watcher", async |kv| {
             let mut watch =
                 kv.watch(WatchCreateRequest { start_revision: 2, ..WatchCreateRequest::key("a") });
@@ -214,7 +220,7 @@ fn a_wait_for_something_outside_the_simulation_names_the_likely_causes() {
     });
     let report = outcome.unwrap_err().to_string();
     assert!(report.starts_with("the simulation failed before any request reached the store:"), "{report}");
-    assert!(report.contains("`Kv::sleep`") && report.contains("`#[tokio::test]`"), "{report}");
+    assert!(report.contains("`Kv::sleep`") && report.contains("real timers"), "{report}");
 }
 
 #[test]

@@ -66,7 +66,6 @@ fn dropping_releases_the_engine_and_ends_watches() -> Result<(), Error> {
     let lease = db.grant(3600)?;
     db.put_with_lease("leased", "", lease)?;
     let mut watch = db.watch(WatchCreateRequest::key("leased"))?;
-    let _kv = db.kv();
     let watcher = thread::spawn(move || watch.next());
     drop(db);
     assert_eq!(Arc::strong_count(&engine), 1);

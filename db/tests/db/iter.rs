@@ -68,3 +68,16 @@ fn an_iterator_delays_neither_compaction_nor_close_and_reports_them() -> Outcome
     assert!(matches!(closed.find_map(Result::err), Some(Error::Closed)));
     Ok(())
 }
+
+/// A compaction overtakes the iterator, so the keys that it still yields are those that it has read ahead.
+#[test]
+fn an_iterator_reads_little_ahead_at_first() -> Outcome {
+    let db = Db::open(Memory::new())?;
+    for number in 0..100 {
+        db.put([number], [0; 100])?;
+    }
+    let iter = db.iter(&RangeRequest::prefix(""))?;
+    db.compact(db.put("later", "")?)?;
+    assert!((1..20).contains(&iter.take_while(Result::is_ok).count()));
+    Ok(())
+}

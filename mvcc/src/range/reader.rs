@@ -34,14 +34,10 @@ use oxetcd_api::etcdserverpb::{
     RangeRequest,
     range_request::{SortOrder, SortTarget},
 };
-use oxetcd_limits::Limit;
 use std::{
     ops::ControlFlow,
     sync::{Arc, Weak},
 };
-
-/// The lower bound of a part's size limit.
-const MIN_PART_BYTES: usize = 64 << 10;
 
 /// The unread rest of the response to a range request. A clone is cheap, and reads on from the same position.
 ///
@@ -194,8 +190,7 @@ impl RangeReader {
         self.next_part_within(usize::MAX, pause)
     }
 
-    /// As [`RangeReader::next_part`], but a part ends at `max_bytes`, or 64 KiB if that is more. Its last
-    /// record may exceed that.
+    /// As [`RangeReader::next_part`], but a part ends at `max_bytes`. Its last record may exceed that.
     ///
     /// # Errors
     /// As [`RangeReader::next_part`].
@@ -205,7 +200,7 @@ impl RangeReader {
             return Ok(None);
         }
         let (shared, _pin) = self.hold()?;
-        let max_bytes = max_bytes.max(Limit::ResponsePartBytes.cap(MIN_PART_BYTES)).min(shared.part_bytes());
+        let max_bytes = max_bytes.max(1).min(shared.part_bytes());
         let kvs = self.read(&shared, Part::new(max_bytes), &Work::paced(pause))?;
         Ok(Some(kvs).filter(|kvs| !kvs.is_empty()))
     }

@@ -394,7 +394,7 @@ fn longer_scattered_records_take_smaller_parts_down_to_one_lookup() -> Result<()
 fn the_caller_limits_a_part() -> Result<()> {
     let filled = Filled::new(KEYS, 500)?;
     let mut reader = filled.store.open_range(&all(), &|| {})?;
-    for (max_bytes, expected_kib) in [(0, 64), (3 << 20, 3 << 10), (1 << 20, 1 << 10)] {
+    for (max_bytes, expected_kib) in [(64 << 10, 64), (3 << 20, 3 << 10), (1 << 20, 1 << 10)] {
         let part = reader.next_part_within(max_bytes, &|| {})?.unwrap_or_default();
         assert_eq!(part.encoded_len() >> 10, expected_kib);
     }

@@ -40,7 +40,10 @@ pub struct TestMember {
 
 impl std::fmt::Debug for TestMember {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("TestMember").field("number", &self.number).field("flags", &self.flags).finish_non_exhaustive()
+        f.debug_struct("TestMember")
+            .field("number", &self.number)
+            .field("flags", &self.flags)
+            .finish_non_exhaustive()
     }
 }
 

@@ -49,6 +49,9 @@ use tokio::{
     time::{Instant, timeout},
 };
 
+/// The lower bound of the size limit of a part of records.
+const MIN_PART_BYTES: usize = 64 << 10;
+
 /// A response up to this size is copied into one buffer, which costs less than another frame.
 const SMALL_BYTES: usize = 16 << 10;
 /// A response that fits into this many small parts is read in one go.
@@ -317,6 +320,7 @@ fn read_segments(
                 }
             }
             Segment::Records(mut reader, as_field) => {
+                let max_bytes = max_bytes.max(Limit::ResponsePartBytes.cap(MIN_PART_BYTES));
                 let part = reader.next_part_within(max_bytes, pause)?.unwrap_or_default();
                 bytes += part.encoded_len();
                 buffers.extend(as_field(part));

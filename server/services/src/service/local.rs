@@ -17,7 +17,7 @@ use oxetcd_api::{
     },
 };
 use oxetcd_auth::{AuthError, Caller};
-use oxetcd_concurrency::{Kv, Session};
+use oxetcd_concurrency::{ErrorKind, Kv, Session};
 use oxetcd_node::{Context, Error, Node};
 use std::{
     convert::Infallible,
@@ -31,8 +31,6 @@ use tonic::Status;
 const TTL_S: i64 = 60;
 /// How often a request is repeated because users or roles have changed while it was under way.
 const REPETITIONS: usize = 100;
-/// The wait after a failed withdrawal, so that its attempts outlast an election or a short overload.
-const WITHDRAWAL_PAUSE: Duration = Duration::from_secs(1);
 
 /// Why a request of a lock or an election failed.
 #[derive(Debug, thiserror::Error)]
@@ -158,15 +156,26 @@ impl Kv for LocalKv {
 
     /// Runs as root, or the key of a user who has lost the permission would block the queue.
     fn withdraw_claim(&self, request: TxnRequest) -> BoxFuture<'static, Result<TxnResponse, LocalError>> {
-        let root = LocalKv::new(self.node.clone(), self.closing.clone(), Context::trusted());
-        async move {
-            let response = root.txn(request).await;
-            if response.is_err() {
-                root.closing.run_until_cancelled(tokio::time::sleep(WITHDRAWAL_PAUSE)).await;
+        LocalKv::new(self.node.clone(), self.closing.clone(), Context::trusted()).txn(request)
+    }
+
+    fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
+        self.closing.clone().run_until_cancelled_owned(tokio::time::sleep(duration)).map(drop).boxed()
+    }
+
+    fn error_kind(&self, error: &LocalError) -> ErrorKind {
+        use oxetcd_node::ErrorKind::{Unavailable, Unknown};
+        match error {
+            LocalError::Member(Error::Stopped) => ErrorKind::Closed,
+            // During a shutdown, a cleanup gets only a few more attempts, instead of waiting for a leader.
+            _ if self.closing.is_cancelled() => ErrorKind::Refused,
+            LocalError::Member(Error::Compacted) => ErrorKind::Compacted,
+            LocalError::Member(Error::LeaseNotFound) => ErrorKind::LeaseNotFound,
+            LocalError::Member(error) if matches!(error.kind(), Unavailable | Unknown) => {
+                ErrorKind::OutcomeUnknown
             }
-            response
+            _ => ErrorKind::Refused,
         }
-        .boxed()
     }
 }
 
