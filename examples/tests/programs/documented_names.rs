@@ -62,7 +62,7 @@ mod client {
 
 mod concurrency {
     use oxetcd_concurrency::{
-        Election, Isolation, Kv, MemoryKv, Mutex, contract,
+        Election, ErrorKind, Isolation, Kv, KvExt, MemoryKv, Mutex, PrefixCache, contract,
         simulation::{Schedule, Simulation},
         transact,
     };
@@ -75,6 +75,7 @@ mod concurrency {
         Schedule::default,
         Schedule::from_seed,
         Simulation::cases,
+        Simulation::limits,
         Simulation::max_steps,
     );
 }

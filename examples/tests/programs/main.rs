@@ -1,5 +1,6 @@
 //! Small programs, each over the public interface of a crate or two.
 
+mod billing;
 mod client;
 mod db;
 mod db_to_member;
