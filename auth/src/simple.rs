@@ -5,11 +5,11 @@
 //! which tells a lagging member how long to wait. Each use resets a token's TTL, on the member where it is
 //! used.
 //!
-//! Expired tokens are swept, and the number of live ones is limited: the least recently used are evicted, and
-//! their users log in again. So no rate of logins can exhaust memory.
+//! Expired tokens are swept, and the number of live ones is limited, so no rate of logins can exhaust memory.
+//! The users with the most tokens lose their least recently used ones, and log in again.
 
 use parking_lot::Mutex;
-use std::collections::HashMap;
+use std::{cmp::Reverse, collections::HashMap};
 
 struct Login {
     user: String,
@@ -29,21 +29,26 @@ const SWEEP_FROM: usize = 1024;
 const MAX_TOKENS: usize = 1 << 17;
 
 impl Logins {
-    /// Evicts the least recently used quarter, if there are at least `most` tokens.
+    /// Evicts a quarter of the tokens, if there are at least `most`.
     fn shrink_below(&mut self, most: usize) {
         if self.by_token.len() < most {
             return;
         }
-        let mut times: Vec<u64> = self.by_token.values().map(|login| login.expires_ms).collect();
-        let (_, oldest, _) = times.select_nth_unstable(most / 4);
-        let oldest = *oldest;
-        // Among tokens last used at that same moment, evict only as many as needed.
-        let mut same = most / 4;
-        self.by_token.retain(|_, login| {
-            let evict = login.expires_ms < oldest || (login.expires_ms == oldest && same > 0);
-            same -= usize::from(evict && same > 0);
-            !evict
-        });
+        let mut by_user: HashMap<&str, Vec<(u64, &String)>> = HashMap::new();
+        for (token, login) in &self.by_token {
+            by_user.entry(&login.user).or_default().push((login.expires_ms, token));
+        }
+        // A token goes first if many tokens of its user were used after it.
+        let mut ranked = Vec::with_capacity(self.by_token.len());
+        for mut tokens in by_user.into_values() {
+            tokens.sort_unstable_by_key(|(expires_ms, _)| Reverse(*expires_ms));
+            ranked.extend(tokens.into_iter().enumerate().map(|(later, token)| (Reverse(later), token)));
+        }
+        let (first, ..) = ranked.select_nth_unstable(most / 4);
+        let evicted: Vec<String> = first.iter().map(|(_, (_, token))| (*token).clone()).collect();
+        for token in evicted {
+            self.by_token.remove(&token);
+        }
     }
 }
 

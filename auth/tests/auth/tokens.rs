@@ -154,3 +154,14 @@ fn token_count_is_bounded_at_any_ttl() {
     }
     assert!(tokens.len() <= 1 << 17);
 }
+
+#[test]
+fn one_users_logins_evict_no_token_of_another() {
+    let tokens = SimpleTokens::new(u64::MAX / 2);
+    tokens.assign("idle.0".into(), "modest", 0);
+    for number in 1..140_000 {
+        tokens.assign(format!("flood.{number}"), "greedy", number);
+    }
+    assert_eq!(tokens.user("flood.1", 140_000), None);
+    assert_eq!(tokens.user("idle.0", 140_000).as_deref(), Some("modest"));
+}
