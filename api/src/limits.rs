@@ -29,3 +29,7 @@ pub const V2_HISTORY_BYTES: usize = 16 << 20;
 
 /// Maximum size of all paths and values in the v2 tree, which is sent to a lagging member in one message.
 pub const V2_TREE_BYTES: u64 = 256 << 20;
+
+/// The keys with this prefix store the limits of users and prefixes. Tools that copy or replace keys skip them,
+/// unless they are named.
+pub const LIMITS_PREFIX: &str = "/oxetcd/limits/";

@@ -27,6 +27,7 @@ mod index_cache;
 mod open;
 mod range;
 mod record;
+mod sizes;
 mod store;
 mod txn;
 mod work;

@@ -192,6 +192,32 @@ impl Stream {
         self.hub.locked(|state| state.streams[self.key].watchers.is_empty())
     }
 
+    /// The number of its watchers.
+    #[doc(hidden)]
+    pub fn watcher_count(&self) -> usize {
+        self.hub.locked(|state| state.streams[self.key].watchers.len())
+    }
+
+    /// The ranges of those watchers among `ids` that still exist.
+    #[doc(hidden)]
+    pub fn ranges(&self, ids: &[i64]) -> Vec<KeyRange> {
+        self.hub.locked(|state| {
+            let keys = ids.iter().filter_map(|id| state.streams[self.key].watchers.get(id));
+            keys.map(|key| state.watchers[*key].options.range.clone()).collect()
+        })
+    }
+
+    /// How many revisions the slowest watcher is behind, and its range; `None` if none is behind.
+    #[doc(hidden)]
+    pub fn slowest_watcher(&self) -> Option<(u64, KeyRange)> {
+        self.hub.locked(|state| {
+            let watchers = state.streams[self.key].watchers.values().map(|key| &state.watchers[*key]);
+            let slowest = watchers.min_by_key(|watcher| watcher.complete_through(state.current))?;
+            let lag = state.current - slowest.complete_through(state.current);
+            (lag > 0).then(|| (lag.unsigned_abs(), slowest.options.range.clone()))
+        })
+    }
+
     /// The history, for [`Parts::read_next`](crate::Parts::read_next).
     pub fn history(&self) -> &dyn History {
         self.hub.history()

@@ -10,6 +10,8 @@ has through proxy
 follow docs/cluster.md "Add users"
 has /app/greeting hello
 ETCDCTL_CERT=app.crt ETCDCTL_KEY=app.key etcdctl put /other no 2>&1 | grep "permission denied"
+follow docs/sharing.md "Add a tenant"
+etcdctl limit list | grep "batch  *watchers  *1000"
 
 follow docs/security.md "Updating the list"
 ETCDCTL_CERT=app.crt ETCDCTL_KEY=app.key exits 1 etcdctl get /app/greeting --dial-timeout 1s --command-timeout 1s

@@ -17,7 +17,7 @@
 //!    wait.
 //! 2. **Waiting calls are served fairly.** Each resource is a `Pool`, whose waiters are in a `FairQueue`. The
 //!    queue gives each client an equal number of bytes or an equal amount of time, however many calls the
-//!    client has queued.
+//!    client has queued. A client is a user with all its connections, or else one anonymous connection.
 //! 3. **A call is cancelled only as a last resort.** That happens if a waiting call cannot be served without
 //!    the memory that this call holds, and this call's client has made no progress for ten seconds
 //!    (`Memory::close_stalled`). The connection stays open if other calls are using it.
@@ -29,7 +29,8 @@
 //! part of the memory, with the same rules.
 //!
 //! * A buffer that is yet to be filled is reserved (`Account::reserve`). That waits while the memory is
-//!   exhausted, and fails if the waiting calls hold too much themselves.
+//!   exhausted, and fails if the waiting calls hold too much themselves, unless its user is within an
+//!   equal share of that.
 //! * A buffer that exists already is charged (`Account::charge`), which may overdraw the memory. Reservations
 //!   then wait longer.
 //! * A small reservation that does not fit comes out of its connection's own allowance. So small calls wait
@@ -50,7 +51,7 @@ mod pool;
 mod queue;
 mod threads;
 
-pub use memory::{Account, Exhausted, Memory, Reservation, Shortage};
+pub use memory::{Account, CallCounts, ConnectionInfo, Exhausted, Memory, Reservation, Shortage};
 pub use pool::{Permit, Pool};
 pub use queue::{ClientId, FairQueue, Ticket};
 pub use threads::{ThreadPermit, Threads};

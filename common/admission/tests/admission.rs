@@ -329,3 +329,24 @@ fn stalled_watchers_block_no_call_and_close_only_over_unshared_events() {
         assert_eq!([is_closed(&first), is_closed(&second)], expected);
     }
 }
+
+#[test]
+fn a_users_connections_share_one_turn_and_crowd_out_no_other_user() {
+    let (memory, accounts) = accounts::<7>(4 * MIB);
+    let (modest, greedy) = accounts.split_first().unwrap();
+    modest.connection().set_user(&"modest".into());
+    for account in greedy {
+        account.connection().set_user(&"greedy".into());
+    }
+    let mut held: Vec<_> = (0..4).map(|_| greedy[0].charge(MIB)).collect();
+    let mut flood: Vec<_> = greedy[..5].iter().map(|account| waiting(account, MIB, MIB)).collect();
+    assert!(matches!(greedy[5].reserve(MIB, MIB).now_or_never(), Some(Err(_))));
+    let mut own = [waiting(modest, MIB, MIB), waiting(modest, MIB, MIB)];
+    assert!(matches!(modest.reserve(MIB, MIB).now_or_never(), Some(Err(_))), "it is beyond its own share");
+
+    held.clear();
+    let granted: Vec<_> = own.iter_mut().filter_map(FutureExt::now_or_never).collect();
+    let others: Vec<_> = flood.iter_mut().filter_map(FutureExt::now_or_never).collect();
+    assert_eq!([granted.len(), others.len()], [2, 2]);
+    assert_eq!(memory.connections().len(), 7);
+}

@@ -13,5 +13,6 @@ mod long_history;
 mod lookups;
 mod model;
 mod races;
+mod sizes;
 mod unhashed_compaction;
 mod work;

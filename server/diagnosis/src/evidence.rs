@@ -154,6 +154,8 @@ pub(super) struct Evidence {
     pub(super) probes: Vec<Probe>,
     /// In the order of time.
     pub(super) views: Vec<View>,
+    /// The members' reports of their clients and limits. Only oxetcd gives one, and only to root.
+    pub(super) clients: Vec<oxetcd_sharing::report::Report>,
     /// Only with `--move`.
     pub(super) survey: Option<Survey>,
     pub(super) login_error: Option<ReadError>,

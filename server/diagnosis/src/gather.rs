@@ -4,6 +4,7 @@
 
 use super::{
     checks::{self, Limits},
+    clients,
     evidence::{Evidence, Probe, ReadError, Reading, Sample, is_same_address, main_cluster, until},
     hashes::Scans,
     metrics::Metrics,
@@ -18,6 +19,7 @@ use oxetcd_client::{
 };
 use oxetcd_gotext::{duration::GoDuration, hint, url::Parts};
 use oxetcd_tls::{ClientTls, Expiry, Protocol, TlsError};
+use oxetcd_sharing::report::WITH_LARGEST_PREFIX;
 use std::{
     cell::RefCell,
     collections::HashMap,
@@ -139,6 +141,7 @@ async fn gather(doctor: &Doctor<'_>) -> Result<Evidence, TlsError> {
         probes.map(|(at, (url, (first, last)))| Probe { url, is_given: at < given, first, last }).collect();
     let mut evidence = Evidence {
         survey: None,
+        clients: sampler.clients(&probes, cluster_id).await,
         views: sampler.views(&probes, cluster_id).await,
         probes,
         login_error,
@@ -219,6 +222,23 @@ impl Sampler<'_> {
             clients.extend(Client::connect(config).await.map(|client| (at, client)));
         }
         views::read(clients, self.doctor.timeout).await
+    }
+
+    /// The reports of this cluster's members, one for each.
+    async fn clients(&self, probes: &[Probe], cluster_id: Option<u64>) -> Vec<oxetcd_sharing::report::Report> {
+        let is_ours = |metrics: &Metrics| metrics.info("oxetcd_engine_info", "engine").is_some();
+        let urls: HashMap<_, _> = probes
+            .iter()
+            .filter(|probe| {
+                probe.last.cluster_id() == cluster_id && probe.last.metrics.as_ref().is_ok_and(is_ours)
+            })
+            .map(|probe| (probe.last.member_id(), &probe.url))
+            .collect();
+        let fetch = async |url: &String| {
+            let token = self.token_for(url);
+clients::fetch(&self.doctor.client, url, token.as_deref(), WITH_LARGEST_PREFIX, self.doctor.deadline()).await.ok()
+        };
+        join_all(urls.into_values().map(fetch)).await.into_iter().flatten().collect()
     }
 
     /// Samples `url`, and again after a login there if it may not know the token.

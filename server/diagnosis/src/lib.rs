@@ -6,6 +6,7 @@
 
 pub mod certificates;
 mod checks;
+pub mod clients;
 mod evidence;
 mod gather;
 mod hashes;

@@ -5,6 +5,22 @@ use oxetcd_api::etcdserverpb::{AuthStatusResponse, AuthUserAddRequest};
 use oxetcd_auth::{AuthError, AuthStore, SimpleTokens, internal::name};
 use oxetcd_storage::Step;
 
+/// Checks that the caller may make an auth request.
+pub(crate) fn authorize(
+    store: &AuthStore,
+    request: Request<'_>,
+    permissions: &Permissions<'_>,
+) -> Result<(), AuthError> {
+    let is_allowed_without_root = match request {
+        Request::AuthStatus(_) | Request::Authenticate(_) => true,
+        // Users may read their own record and their roles.
+        Request::AuthUserGet(get) => get.name == permissions.name(),
+        Request::AuthRoleGet(get) => store.has_role(permissions.name(), &get.role),
+        _ => false,
+    };
+    if is_allowed_without_root { Ok(()) } else { permissions.admin() }
+}
+
 /// Applies an auth request at log index `index`. Its effect on tokens is written to `change`.
 pub(crate) fn apply(
     store: &AuthStore,
@@ -14,16 +30,7 @@ pub(crate) fn apply(
     index: u64,
     change: &mut Option<AuthChange>,
 ) -> Result<Response, AuthError> {
-    let is_allowed_without_root = match request {
-        Request::AuthStatus(_) | Request::Authenticate(_) => true,
-        // Users may read their own record and their roles.
-        Request::AuthUserGet(get) => get.name == permissions.name(),
-        Request::AuthRoleGet(get) => store.has_role(permissions.name(), &get.role),
-        _ => false,
-    };
-    if !is_allowed_without_root {
-        permissions.admin()?;
-    }
+    authorize(store, request, permissions)?;
     Ok(match request {
         Request::AuthStatus(_) => {
             let enabled = store.is_enabled();

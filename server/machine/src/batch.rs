@@ -107,6 +107,46 @@ impl Machine {
         }
     }
 
+    /// Checks the permissions for `entry` as [`ApplyBatch::apply`] would in this state.
+    ///
+    /// # Errors
+    /// The reason why it would be denied.
+    pub fn authorize(
+        &self,
+        entry: &InternalRaftRequest,
+        permissions: &Permissions<'_>,
+    ) -> Result<(), AuthError> {
+        match Request::of(entry) {
+            request @ (Request::Put(_)
+            | Request::Txn(_)
+            | Request::DeleteRange(_)
+            | Request::LeaseRevoke(_)
+            | Request::LeaseGrant(_)
+            | Request::Compaction(_)
+            | Request::Alarm(_)) => self.check_permissions(request, permissions),
+            // Clients propose nothing else but auth requests.
+            request => auth::authorize(self.auth(), request, permissions),
+        }
+    }
+
+    /// Checks the user's permissions on a request's keys.
+    fn check_permissions(
+        &self,
+        request: Request<'_>,
+        permissions: &Permissions<'_>,
+    ) -> Result<(), AuthError> {
+        let keys_of = &|id| self.leases().lock().keys_of(id);
+        match request {
+            Request::Put(put) => permissions.put_with(put, keys_of),
+            Request::Txn(txn) => permissions.txn_with(txn, keys_of),
+            Request::DeleteRange(delete) => permissions.delete_range(delete),
+            Request::Range(range) => permissions.range(range),
+            Request::LeaseRevoke(revoke) => permissions.revoke(revoke.id, keys_of),
+            // Other requests come only from members, or are checked by `auth` or by the receiving member.
+            _ => Ok(()),
+        }
+    }
+
     /// Fetches the records that [`ApplyBatch::apply`] will read for `entries`, so that the batch does not wait for
     /// a remote engine while it holds its locks. This call waits through an outage of the engine. It does
     /// nothing on a local engine. `awaited` is as in [`ApplyBatch::apply`].
@@ -229,7 +269,7 @@ impl ApplyBatch<'_> {
         let permissions = || Permissions::of_entry(machine.auth(), header);
         self.check_alarms(request)?;
         if machine.auth().is_enabled() {
-            self.check_permissions(request, &permissions()).map_err(ApplyError::Auth)?;
+            machine.check_permissions(request, &permissions()).map_err(ApplyError::Auth)?;
         }
         let store = machine.store();
         let bindings = &mut Bindings(self.leases);
@@ -297,24 +337,6 @@ impl ApplyBatch<'_> {
         }
     }
 
-    /// Checks the user's permissions on a request's keys.
-    fn check_permissions(
-        &self,
-        request: Request<'_>,
-        permissions: &Permissions<'_>,
-    ) -> Result<(), AuthError> {
-        let keys_of = &|id| self.leases.lock().keys_of(id);
-        match request {
-            Request::Put(put) => permissions.put_with(put, keys_of),
-            Request::Txn(txn) => permissions.txn_with(txn, keys_of),
-            Request::DeleteRange(delete) => permissions.delete_range(delete),
-            Request::Range(range) => permissions.range(range),
-            Request::LeaseRevoke(revoke) => permissions.revoke(revoke.id, keys_of),
-            // Other requests come only from members, or are checked by `auth` or by the receiving member.
-            _ => Ok(()),
-        }
-    }
-
     /// Schedules a compaction. Its records are deleted in the background, so that later entries do not wait.
     fn compact(&mut self, request: &CompactionRequest, effects: &mut Effects) -> Outcome {
         let compaction =
@@ -346,6 +368,7 @@ impl ApplyBatch<'_> {
         let mut leases = self.leases.lock();
         effects.events = txn.end();
         leases.revoke(&self.step, revoke.id).map_err(lease_error)?;
+        effects.revoked_lease = Some(revoke.id);
         Ok(Response::LeaseRevoke(LeaseRevokeResponse { header: self.header() }))
     }
 

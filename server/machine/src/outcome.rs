@@ -58,6 +58,8 @@ pub enum Response {
 /// The side effects of an entry.
 #[derive(Default)]
 pub struct Effects {
+    /// The lease that was revoked, or has expired.
+    pub revoked_lease: Option<oxetcd_api::LeaseId>,
     /// The kind of the entry's request.
     pub kind: Kind,
     /// Changes for watchers.

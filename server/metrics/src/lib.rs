@@ -22,6 +22,7 @@ mod disk;
 mod grpc;
 mod health;
 mod lease;
+mod limits;
 mod mvcc;
 mod network;
 mod op;
@@ -47,6 +48,7 @@ pub use disk::DiskMetrics;
 pub use grpc::{GrpcMethod, GrpcMetrics};
 pub use health::HealthMetrics;
 pub use lease::LeaseMetrics;
+pub use limits::LimitMetrics;
 pub use mvcc::MvccMetrics;
 pub use network::{NetworkMetrics, PeerMetrics};
 pub use op::Op;
@@ -93,6 +95,8 @@ pub struct Metrics {
     pub traces: Traces,
     /// Queues and back-pressure; etcd lacks these metrics.
     pub queues: QueueMetrics,
+    /// The limits of users and prefixes.
+    pub limits: LimitMetrics,
     /// Continuous backups.
     pub archive: ArchiveMetrics,
     /// Autopilot.
@@ -140,6 +144,7 @@ impl Metrics {
             health: HealthMetrics::new(&registrar),
             grpc: GrpcMetrics::new(&registrar, level),
             queues: QueueMetrics::new(&registrar),
+            limits: LimitMetrics::new(&registrar),
             archive: ArchiveMetrics::new(&registrar),
             autopilot: AutopilotMetrics::new(&registrar),
             traces: Traces::default(),

@@ -37,6 +37,9 @@ pub enum Error {
     /// The storage quota is exhausted.
     #[error("etcdserver: mvcc: database space exceeded")]
     NoSpace,
+    /// A limit of the caller or of a prefix has refused the request. etcd has no such error.
+    #[error("etcdserver: {0}")]
+    Limited(Box<oxetcd_sharing::Limit>),
     /// The CORRUPT alarm is raised.
     #[error("etcdserver: corrupt cluster")]
     Corrupt,
@@ -265,7 +268,7 @@ impl Error {
             MemberBadUrls | MemberUrlsTooLong(_) => ErrorKind::InvalidArgument,
             DowngradeBadVersion | DowngradeBadTarget => ErrorKind::InvalidArgument,
             Compacted | FutureRevision | LeaseTtlTooLarge => ErrorKind::OutOfRange,
-            NoSpace | V2StoreFull | SortTooLarge { .. } => ErrorKind::ResourceExhausted,
+            NoSpace | Limited(_) | V2StoreFull | SortTooLarge { .. } => ErrorKind::ResourceExhausted,
             Corrupt | RecordLost(_) => ErrorKind::DataLoss,
             Snapshot(failure) if has_lost_records(failure) => ErrorKind::DataLoss,
             LeaseNotFound | MemberNotFound => ErrorKind::NotFound,

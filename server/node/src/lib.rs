@@ -1,7 +1,7 @@
 //! A running member of oxetcd without its wire protocols.
 //!
 //! `Node` is the only entry point. It offers one handle per kind of request (`Keys`, `Leases`, `Watches`,
-//! `Users`, `Cluster`, `Maintenance`, `V2`). A request carries a `Context` that identifies its caller, is
+//! `Users`, `Cluster`, `Maintenance`, `Clients`, `V2`). A request carries a `Context` that identifies its caller, is
 //! authorized by its handle, and fails with an `Error`.
 //!
 //! A member is started through `PreparedNode`, `OpenedNode` and `RunningNode`, which fail with a
@@ -34,6 +34,7 @@ mod overload;
 mod peer;
 pub mod protocol;
 mod raft_log;
+mod sharing;
 mod space;
 mod startup;
 mod tasks;
@@ -41,7 +42,7 @@ mod timeline;
 mod tls;
 mod workers;
 
-pub use authz::{Context, Credentials, Login, UserSlot};
+pub use authz::{Context, Credentials, Login, UserSlot, Written};
 pub use autopilot::{PendingMember, Unreached, note_failure};
 pub use clock::unix_nanos;
 pub use error::{Error, ErrorKind};
@@ -50,7 +51,7 @@ pub use fatal::{
     MembershipError, SettingError,
 };
 pub use handles::{
-    Cluster, Encoded, Estimates, Keys, Leases, Maintenance, RangePages, Remainder, SnapshotStream, Users, V2,
+    Clients, Cluster, Encoded, Estimates, Keys, Leases, Maintenance, RangePages, Remainder, SnapshotStream, Users, V2,
     WatchStream, Watches,
 };
 pub use handles::{LaterEvents, OnCreate, WatchStreamOptions};
@@ -69,5 +70,6 @@ pub use overload::background::failpoint;
 pub use overload::background::{offload, offload_unless_small};
 pub use overload::{async_workers, datastore_cache_bytes, free_memory_bytes};
 pub use peer::routes as peer_routes;
+pub use sharing::CallUsage;
 pub use timeline::{RevisionAt, Times};
 pub use workers::StoreHistory;

@@ -3,7 +3,7 @@
 use crate::{
     Error,
     authz::Context,
-    handles::{Cluster, Estimates, Keys, Leases, Maintenance, Users, V2, Watches},
+    handles::{Clients, Cluster, Estimates, Keys, Leases, Maintenance, Users, V2, Watches},
     log_client::{Progress, RequestLimits},
     startup::Components,
     timeline::Times,
@@ -36,8 +36,8 @@ impl Node {
 
     /// Watches keys.
     pub fn watches(&self) -> Watches<'_> {
-        let Components { authorizer, health, hub, reads, .. } = &*self.0;
-        Watches { authorizer, health, hub, reads }
+        let Components { authorizer, health, hub, reads, sharing, .. } = &*self.0;
+        Watches { authorizer, health, hub, reads, sharing }
     }
 
     /// Authenticates users, and manages users and roles.
@@ -57,6 +57,12 @@ impl Node {
         let Components { authorizer, cluster, database, health, integrity, log, metrics, writes, .. } =
             &*self.0;
         Maintenance { authorizer, cluster, database, health, integrity, log, metrics, writes }
+    }
+
+    /// Admits calls by the limits of their users, and reports who does what.
+    pub fn clients(&self) -> Clients<'_> {
+        let Components { authorizer, database, log, sharing, .. } = &*self.0;
+        Clients { authorizer, database, log, sharing }
     }
 
     /// The v2 store.

@@ -2,7 +2,9 @@
 
 use crate::{
     audit::Audit,
-    call::{Audited, Call, CallMemory, Direction, Ended, Metered, Until, client_retries, is_clientv3},
+    call::{
+        Audited, Call, CallMemory, Direction, Ended, Metered, Until, client_retries, is_clientv3, limited,
+    },
     service::{
         HealthService, Reflection, WatchService, election, lease,
         methods::{self, Received, Serve},
@@ -12,7 +14,7 @@ use crate::{
 };
 use bytes::Bytes;
 use hyper::{Request, Response};
-use oxetcd_node::{Context, Credentials, Node, UserSlot};
+use oxetcd_node::{CallUsage, Context, Credentials, Node, UserSlot};
 use oxetcd_transport::server::{
     Account, Remote, ResponseFuture, boxed, inflated, inflated_unary, is_compressed, timeout,
 };
@@ -62,9 +64,20 @@ impl Dispatch {
         if let Some(audit) = self.audit.clone() {
             credentials.seen = Some(UserSlot::for_request(request));
             let user = credentials.seen.clone();
-            call.audit(Audited { audit, path: path(), remote, user, message: None, kept: Vec::new() });
+            call.audit(Audited {
+                audit,
+                path: path(),
+                remote,
+                user,
+                message: None,
+                kept: Vec::new(),
+                outcome: Default::default(),
+            });
         }
-        let context = Context::new(credentials).with_client(remote).with_span(call.parent_span());
+        let usage = CallUsage::new(account.map(|account| account.inner().connection().clone()));
+        call.attribute(usage.clone());
+        let context =
+            Context::new(credentials).with_client(remote).with_span(call.parent_span()).with_usage(usage);
         context.with_account(account.map(|account| account.inner().clone()))
     }
 
@@ -94,11 +107,16 @@ impl Dispatch {
         let body = request.into_body();
         boxed(async move {
             let limits = this.node.limits();
-            let (message, outcome) = match memory.receive(body, limits.max_message_bytes()).await {
+            // This comes before the request is read, so that a delayed call holds no memory, and so that the
+            // call waits for memory as its user.
+            let paced = this.node.clients().admit(&context).await.map_err(status::of);
+            let deadline = admitted.as_ref().ok().copied().flatten();
+            let (message, mut outcome) = match memory.receive(body, limits.max_message_bytes()).await {
                 Ok(message) => {
                     call.received(1, message.len());
                     call.observe_message(&message);
-                    let outcome = match admitted {
+                    let is_exempt = paced.is_err() && limited::is_exempt(&this.node, path, &message);
+                    let outcome = match if is_exempt { admitted } else { paced.and(admitted) } {
                         Ok(deadline) => {
                             let Dispatch { node, closing, .. } = &*this;
                             let received = Received { node, closing, context: &context, message: &message };
@@ -110,6 +128,14 @@ impl Dispatch {
                 }
                 Err(status) => (Bytes::new(), Err(status)),
             };
+            let refusal = outcome.as_ref().err().and_then(|_| limited::status_of(call.usage()?));
+            let is_limited = refusal.is_some();
+            if let Some(refusal) = refusal {
+                outcome = Err(refusal);
+            }
+            if let Ok(encoded) = &outcome {
+                call.observe_response(&encoded.reply.first);
+            }
             let response_bytes = outcome.as_ref().ok().map(|encoded| encoded.reply.message_bytes());
             if let Some(bytes) = response_bytes {
                 call.sent(1, bytes);
@@ -117,7 +143,17 @@ impl Dispatch {
             let code = outcome.as_ref().map_or_else(Status::code, |_| Code::Ok);
             let took = call.end(code);
             Ended { path, request: message, response_bytes, remote, took }.log(limits.warn_request);
-            outcome.map_or_else(Status::into_http, |reply| memory.respond(reply))
+            match outcome {
+                Ok(reply) => memory.respond(reply),
+                Err(status) => {
+                    if is_limited {
+                        memory.release();
+                        // Boxed to keep the future of every call small.
+                        Box::pin(limited::delay_refusal(deadline)).await;
+                    }
+                    status.into_http()
+                }
+            }
         })
     }
 
@@ -128,16 +164,22 @@ impl Dispatch {
             let path = request.uri().path().to_owned();
             let mut call = Call::begin(this.node.metrics(), &path, request.headers());
             let account = request.extensions().get::<Account>().cloned();
-            // These streams stay open until the client or the server ends them.
-            let interrupted = [WATCH, KEEP_ALIVE, OBSERVE]
-                .contains(&&*path)
-                .then(|| preconditions::end_of_stream(&this.node, request.headers(), this.closing.clone()));
             let deadline = timeout::deadline(request.headers());
-            let end = timeout::end(interrupted, deadline.as_ref().ok().copied().flatten());
+            let deadline_at = deadline.as_ref().ok().copied().flatten();
             let context = this.context(&request, remote, account.as_ref(), &mut call, || path.clone().into());
             // clientv3 opens no other stream again.
             let retries = [WATCH, KEEP_ALIVE].contains(&&*path) && client_retries(request.headers());
-            request.extensions_mut().insert(context.with_retries(retries));
+            let context = context.with_retries(retries);
+            let paced = this.node.clients().admit(&context).await.map_err(status::of);
+            if paced.is_err() {
+                Box::pin(limited::delay_refusal(deadline_at)).await;
+            }
+            // These streams stay open until the client or the server ends them.
+            let interrupted = [WATCH, KEEP_ALIVE, OBSERVE].contains(&&*path).then(|| {
+                preconditions::end_of_stream(&this.node, &context, request.headers(), this.closing.clone())
+            });
+            let end = timeout::end(interrupted, deadline_at);
+            request.extensions_mut().insert(context);
             if let Some(audited) = call.audited().filter(|_| path == WATCH) {
                 request.extensions_mut().insert(audited.of_watchers());
             }
@@ -145,7 +187,7 @@ impl Dispatch {
             let call = Arc::new(Mutex::new(call));
             let request =
                 request.map(|body| Body::new(Metered::new(body, Direction::Requests, call.clone())));
-            let served = match admitted.and(deadline) {
+            let served = match paced.and(admitted).and(deadline) {
                 Ok(deadline) => timeout::within(deadline, this.route(&path, request)).await,
                 Err(status) => Err(status),
             };

@@ -25,6 +25,7 @@ use oxetcd_node::{
     peer_routes::{AUTOPILOT, LEASE_RENEW, LEASE_TIME_TO_LIVE, MEMBER_REPORT},
 };
 use oxetcd_services::Audit;
+use oxetcd_sharing::report;
 use oxetcd_transport::server::{Account, Drained, Handler, Policy, Remote, ResponseFuture, boxed};
 use std::sync::Arc;
 use tokio::sync::Semaphore;
@@ -141,11 +142,22 @@ impl Http {
     async fn client_route(&self, request: &Request<Drained>) -> Text {
         let get = matches!(*request.method(), Method::GET | Method::HEAD);
         match request.uri().path() {
-            "/version" | "/debug/vars" if !get => Text::method_not_allowed("GET"),
+            "/version" | "/debug/vars" | report::PATH if !get => Text::method_not_allowed("GET"),
             "/version" => version(&self.member),
             "/debug/vars" => debug::vars(&self.member).await,
             timeline::PATH => timeline::answer(&self.member, request).await,
+            report::PATH => self.clients(request).await,
             _ => Text::not_found(),
+        }
+    }
+
+    /// Serves the report of this member's clients and limits.
+    async fn clients(&self, request: &Request<Drained>) -> Text {
+        let wants_prefix = request.uri().query() == Some(report::WITH_LARGEST_PREFIX);
+        match self.member.clients().report(&context(request), wants_prefix).await {
+            Ok(report) => Text::ok(report).with_type("application/json"),
+            Err(error @ Error::Auth(_)) => Text::error(StatusCode::FORBIDDEN, error.to_string()),
+            Err(error) => Text::error(StatusCode::SERVICE_UNAVAILABLE, error.to_string()),
         }
     }
 }

@@ -3,13 +3,13 @@
 
 #![allow(unreachable_pub)]
 
-mod client;
+pub(crate) mod client;
 mod holes;
 mod late;
 mod lowering;
 mod matrix;
 mod own_rights;
-mod pki;
+pub(crate) mod pki;
 mod promotion;
 mod races;
 mod routes;

@@ -13,5 +13,6 @@ mod large_sorts;
 pub(crate) mod memory;
 mod overload;
 mod replicated_sizes;
+mod sharing;
 mod sizes;
 pub(crate) mod small_reads;

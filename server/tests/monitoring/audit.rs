@@ -2,7 +2,7 @@
 
 use crate::support::{Server, http, http_get, wait_until};
 use etcd_client::{Client, ConnectOptions, GetOptions, Permission, PutOptions, Txn, TxnOp};
-use oxetcd_api::etcdserverpb::RangeRequest;
+use oxetcd_api::etcdserverpb::{Compare, DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest};
 use oxetcd_grpc::etcdserverpb::kv_client::KvClient;
 use serde_json::Value;
 use std::{os::unix::fs::PermissionsExt, path::Path};
@@ -176,5 +176,35 @@ fn the_log_is_private_and_shows_calls_of_the_gateway_as_successful() -> Outcome 
     let grants = lines(&std::fs::read_to_string(&log)?, "etcdserverpb.Lease/LeaseGrant");
     let mode = log.metadata()?.permissions().mode() & 0o777;
     assert_eq!((mode, grants[0]["result"].as_str()), (0o600, Some("Ok")));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_line_shows_only_what_has_run() -> Outcome {
+    let dir = tempfile::tempdir()?;
+    let log = dir.path().join("audit.log");
+    let server = Server::start(&dir.path().join("data"), &[&format!("--audit-log={}", log.display())]);
+    let mut kv = KvClient::connect(server.url()).await?;
+    let wipe = TxnRequest::when([Compare::exists("switch")])
+        .and_then(DeleteRangeRequest::prefix("a/"))
+        .or_else(PutRequest::new("switch", "on"));
+    for key in ["a/1", "a/2"] {
+        kv.put(PutRequest::new(key, vec![0; 1000])).await?;
+    }
+    kv.txn(wipe.clone()).await?;
+    kv.txn(TxnRequest::default().and_then(wipe)).await?;
+    kv.txn(TxnRequest::default().and_then(RangeRequest::key("switch")).or_else(RangeRequest::key("b")))
+        .await?;
+    drop(kv);
+    assert!(server.terminate().success());
+    let text = std::fs::read_to_string(log)?;
+    let shown = lines(&text, "etcdserverpb.KV/Txn").into_iter().map(|line| {
+        let [operation] = &line["operations"].as_array().unwrap()[..] else { panic!("{line}") };
+        format!("{} {} {} {}", operation["operation"], line["succeeded"], line["deleted"], line["revision"])
+    });
+    let expected = [r#""put" false null 4"#, r#""delete" true 2 5"#, r#""range" true null 5"#];
+    assert_eq!(shown.collect::<Vec<_>>(), expected);
+    let put = &lines(&text, "etcdserverpb.KV/Put")[0];
+    assert!(put["request_bytes"] == 1008 && put["response_bytes"].is_u64(), "{put}");
     Ok(())
 }

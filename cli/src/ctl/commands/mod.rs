@@ -30,6 +30,7 @@ mod put;
 mod reconcile;
 mod role;
 mod rollback;
+mod sharing;
 mod snapshot;
 mod timeline;
 mod top;
@@ -77,6 +78,8 @@ pub(super) static ALL: &[&Command] = &[
     &check::CHECK,
     &doctor::DOCTOR,
     &top::TOP,
+    &sharing::LIMIT,
+    &sharing::CLIENT,
     &ls::LS,
     &export::EXPORT,
     &import::IMPORT,

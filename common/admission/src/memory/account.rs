@@ -1,13 +1,12 @@
 //! One call's use of the [`Memory`].
 
 use super::{
-    Memory, Part, Pools, Shortage,
+    ConnectionInfo, Memory, Part, Pools, Shortage,
     stall::{Progress, Remedy, Traffic},
 };
 use crate::{ClientId, Permit, Pool};
 use futures::future::select_all;
 use std::{
-    net::SocketAddr,
     sync::{
         Arc, OnceLock,
         atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed},
@@ -48,15 +47,18 @@ pub struct Account {
 /// The accounting state that the calls of a connection share.
 struct Connection {
     memory: Arc<Memory>,
-    id: u64,
-    client: ClientId,
-    address: Option<SocketAddr>,
-    user: OnceLock<String>,
+    info: Arc<ConnectionInfo>,
     /// By [`Part`].
     allowances: [Arc<Pool>; 3],
     waiting_bytes: AtomicUsize,
     max_waiting_bytes: usize,
     traffic: Traffic,
+}
+
+impl Drop for Connection {
+    fn drop(&mut self) {
+        self.memory.connections.lock().remove(&self.info.id);
+    }
 }
 
 /// Memory that counts against the limit until it is dropped.
@@ -73,18 +75,10 @@ pub struct Reservation {
 }
 
 impl Account {
-    pub(super) fn new(
-        memory: Arc<Memory>,
-        id: u64,
-        address: Option<SocketAddr>,
-        max_waiting_bytes: usize,
-    ) -> Self {
+    pub(super) fn new(memory: Arc<Memory>, info: Arc<ConnectionInfo>, max_waiting_bytes: usize) -> Self {
         Account::of(Arc::new(Connection {
             memory,
-            id,
-            client: ClientId::of(id),
-            address,
-            user: OnceLock::new(),
+            info,
             allowances: [ALLOWANCE_BYTES; 3].map(Pool::new),
             waiting_bytes: AtomicUsize::new(0),
             max_waiting_bytes,
@@ -164,19 +158,14 @@ impl Account {
         self.pools().spare_bytes()
     }
 
-    /// The client's address; `None` on a unix socket.
-    pub fn address(&self) -> Option<SocketAddr> {
-        self.connection.address
+    /// The client of the call's connection.
+    pub fn connection(&self) -> &Arc<ConnectionInfo> {
+        &self.connection.info
     }
 
-    /// The first user that the connection's calls have named.
-    pub fn user(&self) -> Option<&str> {
-        self.connection.user.get().map(String::as_str)
-    }
-
-    /// Records the user of a call, for reports.
-    pub fn note_user(&self, user: &str) {
-        self.connection.user.get_or_init(|| user.to_owned());
+    /// The identity of the connection's user in the fair queues; `None` for an anonymous connection.
+    fn user(&self) -> Option<ClientId> {
+        self.connection().user().map(ClientId::of)
     }
 
     /// Counts memory that is allocated already. It may overdraw the limit.
@@ -191,7 +180,7 @@ impl Account {
     }
 
     fn try_reserve_in(self: &Arc<Self>, part: Part, bytes: usize) -> Option<Reservation> {
-        let client = self.connection.client;
+        let client = self.connection().client();
         match self.memory().pools(part).main.try_acquire(client, bytes) {
             Some(shared) => Some(self.hold(part, shared, None)),
             None => Some(self.overdraw(part, self.fallback(part, bytes)?.try_acquire(client, bytes)?)),
@@ -212,7 +201,7 @@ impl Account {
     ///
     /// # Errors
     /// When the waiting calls hold too much. The first to wait is never refused, nor is a connection whose
-    /// waiting calls hold little.
+    /// waiting calls hold little, nor a user within its share.
     pub async fn reserve(
         self: &Arc<Self>,
         bytes: usize,
@@ -221,10 +210,8 @@ impl Account {
         if let Some(reservation) = self.try_reserve(bytes) {
             return Ok(reservation);
         }
-        let all_bytes = self.memory().waiting_bytes.load(Relaxed);
         let own_bytes = self.connection.waiting_bytes.load(Relaxed);
-        // Requests that would fit the limit must be able to wait, with their overhead.
-        let is_crowded = all_bytes > 0 && all_bytes + idle_bytes > self.memory().limit_bytes() / 4 * 5;
+        let is_crowded = self.memory().is_crowded(self.user(), idle_bytes);
         if (is_crowded && own_bytes + idle_bytes >= SMALL_BYTES)
             || own_bytes >= self.connection.max_waiting_bytes
         {
@@ -257,7 +244,7 @@ impl Account {
         (self.memory().report)(self, Shortage::Delayed);
         let _waiting = Waiting::begin(self, idle_bytes);
         let pools = std::iter::once(&self.memory().pools(part).main).chain(self.fallback(part, bytes));
-        match select_all(pools.map(|pool| Box::pin(pool.acquire(self.connection.client, bytes)))).await {
+        match select_all(pools.map(|pool| Box::pin(pool.acquire(self.connection().client(), bytes)))).await {
             (shared, 0, _) => self.hold(part, shared, None),
             (fallback, ..) => self.overdraw(part, fallback),
         }
@@ -299,7 +286,7 @@ impl Account {
     pub(super) fn target(&self, remedy: Remedy) -> Option<u64> {
         match remedy {
             Remedy::ResetCall => self.id.get().copied(),
-            Remedy::CloseConnection => Some(self.connection.id),
+            Remedy::CloseConnection => Some(self.connection().id),
         }
     }
 
@@ -324,7 +311,7 @@ impl Account {
     }
 
     pub(super) fn connection_id(&self) -> u64 {
-        self.connection.id
+        self.connection().id
     }
 
     /// Chooses how to end this stalled call. `stalled_calls` counts the stalled calls of its connection, this
@@ -354,20 +341,35 @@ impl Drop for Account {
 }
 
 /// Counts what a waiting call holds.
-struct Waiting<'a>(&'a Account, usize);
+struct Waiting<'a> {
+    account: &'a Account,
+    bytes: usize,
+    user: Option<ClientId>,
+}
 
 impl<'a> Waiting<'a> {
     fn begin(account: &'a Account, bytes: usize) -> Self {
         account.connection.waiting_bytes.fetch_add(bytes, Relaxed);
         account.memory().waiting_bytes.fetch_add(bytes, Relaxed);
-        Waiting(account, bytes)
+        let user = account.user().filter(|_| bytes > 0);
+        if let Some(user) = user {
+            *account.memory().waiting_users.lock().entry(user).or_default() += bytes;
+        }
+        Waiting { account, bytes, user }
     }
 }
 
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
-        self.0.connection.waiting_bytes.fetch_sub(self.1, Relaxed);
-        self.0.memory().waiting_bytes.fetch_sub(self.1, Relaxed);
+        let Waiting { account, bytes, user } = *self;
+        account.connection.waiting_bytes.fetch_sub(bytes, Relaxed);
+        account.memory().waiting_bytes.fetch_sub(bytes, Relaxed);
+        if let Some(user) = user {
+            let mut users = account.memory().waiting_users.lock();
+            if let Some(held_bytes) = users.remove(&user).filter(|held_bytes| *held_bytes > bytes) {
+                users.insert(user, held_bytes - bytes);
+            }
+        }
     }
 }
 

@@ -1,11 +1,13 @@
 //! The memory of all client connections, and the rule that ends stalled calls. It reads no clock.
 
 mod account;
+mod connections;
 mod stall;
 
 pub use account::{Account, Exhausted, Reservation};
+pub use connections::{CallCounts, ConnectionInfo};
 
-use crate::Pool;
+use crate::{ClientId, Pool};
 use parking_lot::Mutex;
 use stall::Remedy;
 use std::{
@@ -75,6 +77,10 @@ pub struct Memory {
     event_bytes: AtomicUsize,
     /// The bytes held by calls that are waiting for a reservation.
     waiting_bytes: AtomicUsize,
+    /// The same for each user that has waiting calls.
+    waiting_users: Mutex<HashMap<ClientId, usize>>,
+    /// The open connections, by id.
+    connections: Mutex<HashMap<u64, Arc<ConnectionInfo>>>,
     accounts: Mutex<HashMap<u64, Weak<Account>>>,
     next_account: AtomicU64,
     report: Report,
@@ -86,13 +92,15 @@ impl Memory {
 
     /// Creates a budget of `limit_bytes` for calls, another of the same size for watch streams, and one of
     /// half that size for [whole messages](Account::wait_to_assemble). On top of that, calls that wait for a
-    /// reservation may hold slightly more than `limit_bytes`.
+    /// reservation may hold slightly more than `limit_bytes`, and twice that if several users wait.
     pub fn new(limit_bytes: usize, report: impl Fn(&Account, Shortage) + Send + Sync + 'static) -> Arc<Self> {
         Arc::new(Memory {
             parts: [limit_bytes, limit_bytes, limit_bytes / 2].map(Pools::new),
             now: AtomicU32::new(0),
             event_bytes: AtomicUsize::new(0),
             waiting_bytes: AtomicUsize::new(0),
+            waiting_users: Mutex::default(),
+            connections: Mutex::default(),
             accounts: Mutex::default(),
             next_account: AtomicU64::new(0),
             report: Box::new(report),
@@ -122,8 +130,30 @@ impl Memory {
     /// Opens the account of a connection, whose waiting calls may hold `max_waiting_bytes`. A unix socket has
     /// no `address`.
     pub fn open(self: &Arc<Self>, address: Option<SocketAddr>, max_waiting_bytes: usize) -> Arc<Account> {
-        let id = self.next_account.fetch_add(1, Relaxed);
-        Arc::new(Account::new(self.clone(), id, address, max_waiting_bytes))
+        let info = Arc::new(ConnectionInfo::new(self.next_account.fetch_add(1, Relaxed), address));
+        self.connections.lock().insert(info.id, info.clone());
+        Arc::new(Account::new(self.clone(), info, max_waiting_bytes))
+    }
+
+    /// The open connections, in no order.
+    pub fn connections(&self) -> Vec<Arc<ConnectionInfo>> {
+        self.connections.lock().values().cloned().collect()
+    }
+
+    /// Whether a call that holds `idle_bytes` must not join the waiting calls. The user who has caused the
+    /// crowding is refused, but others are not, as long as they are within an equal share.
+    fn is_crowded(&self, user: Option<ClientId>, idle_bytes: usize) -> bool {
+        // Requests that would fit the limit must be able to wait, with their overhead.
+        let max_bytes = self.limit_bytes() / 4 * 5;
+        let all_bytes = self.waiting_bytes.load(Relaxed);
+        let is_within_share = |user| {
+            let users = self.waiting_users.lock();
+            let has_anonymous = users.values().sum::<usize>() < all_bytes;
+            let sharers = users.len() + usize::from(!users.contains_key(&user)) + usize::from(has_anonymous);
+            users.get(&user).unwrap_or(&0) + idle_bytes <= max_bytes / sharers
+                && all_bytes + idle_bytes <= 2 * max_bytes
+        };
+        all_bytes > 0 && all_bytes + idle_bytes > max_bytes && !user.is_some_and(is_within_share)
     }
 
     /// Reports the memory of all events in the watch hub, where a shared one counts once.

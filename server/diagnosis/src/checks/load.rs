@@ -38,10 +38,11 @@ pub(super) fn check(cluster: &Cluster, report: &mut Report) {
         elections(cluster, node, report);
         if let Some([_, slow]) = node.values(SLOW_WATCHERS).filter(|both| both.iter().all(|slow| *slow > 0.0))
         {
-            report
+            let finding = report
                 .finding(Warning, "slow-watchers", "Watchers do not keep up, and fail at a compaction.")
                 .evidence(format!("{} had slow watchers in both samples, last {slow}", node.name()))
                 .note("Restart or repair the clients that do not read their events, or make them watch fewer keys.");
+            super::sharing::name_slow_watchers(cluster, node, finding);
         }
     }
 }

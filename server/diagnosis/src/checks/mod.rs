@@ -14,6 +14,7 @@ mod migration_tests;
 mod permissions;
 mod removal;
 mod rollback;
+mod sharing;
 mod space;
 mod split;
 #[cfg(test)]
@@ -73,6 +74,7 @@ pub(super) fn diagnose(evidence: &Evidence, limits: &Limits, etcdctl: &str) -> R
         archive::check,
         autopilot::check,
         load::check,
+        sharing::check,
         certificates::check,
         unknown::check,
         rollback::check,

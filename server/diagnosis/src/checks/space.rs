@@ -8,12 +8,12 @@ use super::{
             Severity::{Critical, Warning},
         },
     },
-    Cluster, removal,
+    Cluster, removal, sharing,
 };
 use oxetcd_gotext::words::{counted, human_bytes};
 use std::collections::BTreeSet;
 
-const QUOTA: &str = "etcd_server_quota_backend_bytes";
+pub(super) const QUOTA: &str = "etcd_server_quota_backend_bytes";
 const SIZE: &str = "etcd_mvcc_db_total_size_in_bytes";
 const SIZE_IN_USE: &str = "etcd_mvcc_db_total_size_in_use_in_bytes";
 pub(super) const REVISION: &str = "etcd_debugging_mvcc_current_revision";
@@ -134,9 +134,11 @@ fn quota(cluster: &Cluster, alarms: &[(u64, &str)], is_intact: bool, report: &mu
         finding.note("Resolve alarm-corrupt first, and then run this again.");
         return false;
     }
+    sharing::name_consumers(cluster, finding);
     let revision = revision_to_compact(cluster, &full);
     if revision.is_none() && full.iter().any(|node| is_full_of_records(node)) {
         advise_on_current_keys(cluster, !alarms.is_empty(), finding);
+        sharing::advise_limits(cluster, finding);
         return false;
     }
     if let Some(revision) = revision {
@@ -163,6 +165,7 @@ fn quota(cluster: &Cluster, alarms: &[(u64, &str)], is_intact: bool, report: &mu
         finding.step(cluster.command("alarm disarm"));
     }
     finding.note("If that frees too little, delete keys and run doctor again, or raise --quota-backend-bytes on every member.");
+    sharing::advise_limits(cluster, finding);
     revision.is_some()
 }
 

@@ -47,6 +47,7 @@ pub(super) fn used() -> Arc<Metrics> {
     metrics.health.checked("livez", "serializable_read", true);
     metrics.queues.set_certificate_expiry("cert-file", 1);
     metrics.queues.overload.held_back("127.0.0.1", "memory");
+    metrics.limits.set_highest_use("bytes", 0.5);
     metrics.queues.identify_engine("memory");
     metrics.queues.transport_refused("tls_handshake", 0);
     metrics

@@ -1,10 +1,10 @@
 //! The request context: everything that a handle gets beside the message.
 
 use super::{
-    Authorizer, Credentials, Login,
+    Authorizer, Credentials, Login, UserSlot,
     identify::{current, root},
 };
-use crate::{Error, health::Retries};
+use crate::{Error, health::Retries, sharing::CallUsage};
 use oxetcd_admission::Account;
 use oxetcd_auth::{AuthError, Caller};
 use oxetcd_metrics::ParentSpan;
@@ -24,8 +24,10 @@ pub struct Context {
     pub(crate) identified: Option<Arc<Login>>,
     pub(crate) client: Remote,
     pub(crate) span: Option<ParentSpan>,
-    /// The connection's memory account. The user's name is recorded in it, for overload reports.
+    /// The connection's memory account.
     pub(crate) account: Option<Arc<Account>>,
+    /// Attributes the call to its user. Without it, no limit of a user applies.
+    pub(crate) usage: Option<Arc<CallUsage>>,
     /// Whether the client repeats its call after [`Error::Withdrawn`].
     pub(crate) retries: Retries,
 }
@@ -50,6 +52,7 @@ impl Context {
             client: Remote::Unix,
             span: None,
             account: None,
+            usage: None,
             retries: Retries::Never,
         }
     }
@@ -70,6 +73,12 @@ impl Context {
     #[must_use]
     pub fn with_account(self, account: Option<Arc<Account>>) -> Self {
         Context { account, ..self }
+    }
+
+    /// Sets the usage record of the request's call.
+    #[must_use]
+    pub fn with_usage(self, usage: Arc<CallUsage>) -> Self {
+        Context { usage: Some(usage), ..self }
     }
 
     /// Sets whether a request that this member cannot serve fails with [`Error::Withdrawn`]. The client then
@@ -105,7 +114,7 @@ impl Context {
     /// The user that the caller's certificate names while auth is enabled, unless a token takes precedence.
     pub(crate) fn certificate_user(&self) -> Option<&str> {
         let credentials = self.credentials.as_ref().filter(|credentials| credentials.token.is_none())?;
-        credentials.certificate.as_ref()?.common_name.as_deref()
+        credentials.certificate()?.common_name.as_deref()
     }
 
     /// The authenticated user; `None` for an anonymous caller, and while auth is disabled.
@@ -117,11 +126,7 @@ impl Context {
             return if login.has_ended(&machine) { Err(AuthError::InvalidToken.into()) } else { Ok(caller) };
         }
         let Some(credentials) = &self.credentials else { return Ok(root(&authorizer.machine())) };
-        let caller = authorizer.identify(credentials, self.retries).await?;
-        if let (Some(caller), Some(account)) = (&caller, &self.account) {
-            account.note_user(&caller.name);
-        }
-        Ok(caller)
+        authorizer.identify(credentials, self.retries).await
     }
 
     /// Waits for a [read barrier](crate::log_client::LogClient::read_barrier), unless the caller is
@@ -197,6 +202,11 @@ impl Context {
 
     fn is_identified_by_token(&self) -> bool {
         self.token().is_some() && self.identified.is_none()
+    }
+
+    /// Where the call's identity and effects are recorded for the audit log.
+    pub(crate) fn seen(&self) -> Option<&UserSlot> {
+        self.credentials.as_ref()?.seen.as_ref()
     }
 
     /// The token that the caller has presented.

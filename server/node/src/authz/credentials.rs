@@ -1,6 +1,8 @@
 //! The credentials that a caller presents.
 
 use http::{HeaderName, Request, header::AUTHORIZATION};
+use oxetcd_api::etcdserverpb::{TxnResponse, response_op};
+use oxetcd_machine::Response;
 use oxetcd_tls::Identity;
 use std::{
     fmt,
@@ -17,7 +19,8 @@ const GATEWAY_HEADER: &str = "grpcgateway-accept";
 pub struct Credentials {
     pub(crate) token: Option<String>,
     /// Set if the client presented a verified certificate.
-    pub(crate) certificate: Option<Arc<Identity>>,
+    identity: Option<Arc<Identity>>,
+    is_through_gateway: bool,
     /// Receives the user name once the caller is identified.
     pub seen: Option<UserSlot>,
 }
@@ -30,18 +33,30 @@ impl Credentials {
         // A header that is not text counts as an invalid token, not as a missing one.
         let token = token.map(|value| value.to_str().unwrap_or_default());
         let token = token.map(|token| token.strip_prefix("Bearer ").unwrap_or(token).to_owned());
-        let certificate = request
-            .extensions()
-            .get::<Arc<Identity>>()
-            .filter(|identity| identity.certificate.is_some() && !headers.contains_key(GATEWAY_HEADER));
-        Credentials { token, certificate: certificate.cloned(), seen: request.extensions().get().cloned() }
+        let identity = request.extensions().get::<Arc<Identity>>().filter(|it| it.certificate.is_some());
+        Credentials {
+            token,
+            is_through_gateway: identity.is_some() && headers.contains_key(GATEWAY_HEADER),
+            identity: identity.cloned(),
+            seen: request.extensions().get().cloned(),
+        }
+    }
+
+    /// The verified certificate, unless a gateway presents it.
+    pub(crate) fn certificate(&self) -> Option<&Identity> {
+        self.identity.as_deref().filter(|_| !self.is_through_gateway)
+    }
+
+    /// The common name of the connection's certificate. It attributes load, but grants no permission.
+    pub(crate) fn common_name(&self) -> Option<&str> {
+        self.identity.as_ref()?.certificate.as_ref()?.common_name()
     }
 }
 
 /// Omits the token.
 impl fmt::Debug for Credentials {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.debug_struct("Credentials").field("certificate", &self.certificate).finish_non_exhaustive()
+        formatter.debug_struct("Credentials").field("certificate", &self.identity).finish_non_exhaustive()
     }
 }
 
@@ -56,6 +71,29 @@ struct Noted {
     certificate: Option<String>,
     user: OnceLock<String>,
     granted_lease: OnceLock<i64>,
+    written: OnceLock<Written>,
+}
+
+/// What a transaction or a deletion has done.
+#[derive(Debug, Default)]
+pub struct Written {
+    /// The number of deleted keys.
+    pub deleted: i64,
+    /// Whether the comparisons held, for the transaction and then for each nested one that ran, depth first.
+    pub branches: Vec<bool>,
+}
+
+impl Written {
+    fn add(&mut self, txn: &TxnResponse) {
+        self.branches.push(txn.succeeded);
+        for operation in &txn.responses {
+            match &operation.response {
+                Some(response_op::Response::ResponseDeleteRange(delete)) => self.deleted += delete.deleted,
+                Some(response_op::Response::ResponseTxn(nested)) => self.add(nested),
+                _ => {}
+            }
+        }
+    }
 }
 
 impl UserSlot {
@@ -85,6 +123,22 @@ impl UserSlot {
     pub fn granted_lease(&self) -> &OnceLock<i64> {
         &self.0.granted_lease
     }
+
+    /// Records the response to a write. Only the first transaction or deletion has an effect.
+    pub(crate) fn note_response(&self, response: &Response) {
+        let mut written = Written::default();
+        match response {
+            Response::Txn(txn) => written.add(txn),
+            Response::DeleteRange(delete) => written.deleted = delete.deleted,
+            _ => return,
+        }
+        self.0.written.get_or_init(|| written);
+    }
+
+    /// What the call has done, if it has got the response to a transaction or a deletion.
+    pub fn written(&self) -> Option<&Written> {
+        self.0.written.get()
+    }
 }
 
 #[cfg(test)]
@@ -99,9 +153,9 @@ mod tests {
 
     #[test]
     fn a_certificate_counts_unless_a_gateway_presents_it() {
-        assert!(credentials(true, "accept", b"*/*").certificate.is_some());
-        assert!(credentials(true, "grpcgateway-accept", b"*/*").certificate.is_none());
-        assert!(credentials(false, "accept", b"*/*").certificate.is_none());
+        assert!(credentials(true, "accept", b"*/*").certificate().is_some());
+        assert!(credentials(true, "grpcgateway-accept", b"*/*").certificate().is_none());
+        assert!(credentials(false, "accept", b"*/*").certificate().is_none());
     }
 
     #[test]

@@ -13,7 +13,10 @@ use arc_swap::Guard;
 use oxetcd_api::etcdserverpb::{InternalRaftRequest, RequestHeader};
 use oxetcd_auth::{AuthError, Caller, SimpleTokens};
 use oxetcd_machine::{Machine, Permissions};
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
+
+/// How long the attribution of a call waits for a login that this member has not applied.
+const LOGIN_WAIT: Duration = Duration::from_secs(1);
 
 /// Identifies the callers of requests. It holds what a [`Context`](super::Context) needs to check a caller:
 /// the replicated users, this member's tokens, and the log, to wait for a recent login or password change.
@@ -68,14 +71,12 @@ impl Authorizer {
         let caller = match &credentials.token {
             Some(token) => Some(self.identify_by_token(token, retries).await?),
             // A valid certificate without a name (monitors use these) may query cluster status, but no keys.
-            None => credentials.certificate.as_ref().filter(|_| self.logins.trusts_certificates()).map(
-                |identity| {
-                    Caller::new(
-                        identity.common_name.clone().unwrap_or_default(),
-                        self.machine().auth().revision(),
-                    )
-                },
-            ),
+            None => credentials.certificate().filter(|_| self.logins.trusts_certificates()).map(|identity| {
+                Caller::new(
+                    identity.common_name.clone().unwrap_or_default(),
+                    self.machine().auth().revision(),
+                )
+            }),
         };
         if let (Some(caller), Some(slot)) = (&caller, &credentials.seen) {
             slot.note(&caller.name);
@@ -84,17 +85,29 @@ impl Authorizer {
     }
 
     async fn identify_by_token(&self, token: &str, retries: Retries) -> Result<Caller, Error> {
+        self.await_login(token, retries, self.log.limits().request_timeout).await?;
+        Ok(self.user_of(token).ok_or(AuthError::InvalidToken)?)
+    }
+
+    /// As [`Authorizer::user_of`], but waits briefly for the token's login.
+    pub(crate) async fn user_of_recent(&self, token: &str, retries: Retries) -> Option<Caller> {
+        self.await_login(token, retries, LOGIN_WAIT).await.ok()?;
+        self.user_of(token)
+    }
+
+    /// Waits until this member has applied the login of a simple token.
+    async fn await_login(&self, token: &str, retries: Retries, timeout: Duration) -> Result<(), Error> {
         if let Some(index) = SimpleTokens::index_of(token).filter(|_| self.logins.are_simple()) {
             // The token holds the index before that of its login entry, which may not be applied here yet.
             let index = index.saturating_add(1);
             if index > self.log.progress().applied {
                 // Boxed, or the timer would enlarge the future of every request.
                 let applied = self.redirection.interrupt(retries, self.log.when_applied(index));
-                let applied = tokio::time::timeout(self.log.limits().request_timeout, applied);
+                let applied = tokio::time::timeout(timeout, applied);
                 Box::pin(applied).await.map_err(|_| AuthError::InvalidToken)??;
             }
         }
-        Ok(self.user_of(token).ok_or(AuthError::InvalidToken)?)
+        Ok(())
     }
 
     /// The user with this name and password, for requests that carry both instead of a token.

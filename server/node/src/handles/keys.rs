@@ -62,7 +62,6 @@ impl Keys<'_> {
         check::put(&request)?;
         let bytes = quota::of_put(&request);
         let mut span = spans::put(context.span.as_ref(), &request);
-        self.reads.admission().wait_for_watchers(context.client).await;
         response!(
             self.writes,
             Put,
@@ -96,7 +95,6 @@ impl Keys<'_> {
                 return Box::pin(self.write_txn(context, txn, Some(deferred.of_deletion()), &mut span)).await;
             }
         }
-        self.reads.admission().wait_for_watchers(context.client).await;
         let applied = write(self.writes, context, 0, &mut span, entry!(delete_range: request)).await?;
         response!(self.writes, DeleteRange, applied).map(|response| Encoded::of(&response))
     }
@@ -130,7 +128,6 @@ impl Keys<'_> {
         deferred: Option<Box<Deferred>>,
         span: &mut Traced,
     ) -> Result<Encoded, Error> {
-        self.reads.admission().wait_for_watchers(context.client).await;
         let counted = self.reads.metrics().prefixes.get().map(|prefixes| (prefixes, request.clone()));
         let applied =
             write(self.writes, context, quota::of_txn(&request), span, entry!(txn: request)).await?;

@@ -67,7 +67,7 @@ impl Leases<'_> {
             // Clients expect positive ids.
             request.id = self.log.next_id().cast_signed() & LeaseId::MAX;
         }
-        if let Some(seen) = context.credentials.as_ref().and_then(|credentials| credentials.seen.as_ref()) {
+        if let Some(seen) = context.seen() {
             seen.granted_lease().get_or_init(|| request.id);
         }
         let mut span = spans::lease_grant(context.span.as_ref(), &request);

@@ -6,6 +6,7 @@
 //!   and v2, check nothing.
 //! * Every client's read of keys passes [`read::read`], and every v3 write [`write::write`].
 
+mod clients;
 mod cluster;
 mod deferred;
 mod estimates;
@@ -22,6 +23,7 @@ mod v2;
 mod watches;
 mod write;
 
+pub use clients::Clients;
 pub use cluster::Cluster;
 pub use estimates::Estimates;
 pub use keys::Keys;

@@ -158,6 +158,10 @@ impl Users<'_> {
                 tracing::warn!("user-name" = name, "invalid authentication was requested");
                 return Err(AuthError::Failed.into());
             }
+            // Only a verified login counts for its user, or anybody could use up that user's rate.
+            if let Some(usage) = &context.usage {
+                self.writes.sharing.pace_login(usage, name).await?;
+            }
             #[cfg(feature = "failpoints")]
             crate::overload::background::failpoint("afterPasswordCheck").await;
             // The password stays out of the log.

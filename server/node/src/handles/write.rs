@@ -1,12 +1,14 @@
-//! The write path: quota, caller, proposal, response.
+//! The write path: limits, permissions, quota, proposal, response.
 
 use crate::{
-    Error,
+    Error, ErrorKind,
     authz::{AsUser, Authorizer, Context},
     database::Database,
     health::{Redirection, Retries},
     log_client::LogClient,
     observe::spans::Traced,
+    overload::Admission,
+    sharing::Sharing,
     space::quota,
 };
 use oxetcd_api::etcdserverpb::{InternalRaftRequest, ResponseHeader};
@@ -20,6 +22,8 @@ pub(crate) struct WritePath {
     log: Arc<LogClient>,
     authorizer: Arc<Authorizer>,
     redirection: Arc<Redirection>,
+    admission: Arc<Admission>,
+    pub(super) sharing: Arc<Sharing>,
     metrics: Arc<Metrics>,
 }
 
@@ -29,9 +33,11 @@ impl WritePath {
         log: Arc<LogClient>,
         authorizer: Arc<Authorizer>,
         redirection: Arc<Redirection>,
+        admission: Arc<Admission>,
+        sharing: Arc<Sharing>,
         metrics: Arc<Metrics>,
     ) -> Self {
-        WritePath { database, log, authorizer, redirection, metrics }
+        WritePath { database, log, authorizer, redirection, admission, sharing, metrics }
     }
 
     /// Completes a header from the state machine. If it has no revision, it gets the current one.
@@ -42,10 +48,13 @@ impl WritePath {
     }
 }
 
-/// Proposes `entry` on behalf of the caller, and resolves when this member has applied it. Permissions are
-/// checked then, so that all members agree. `quota_bytes` is what it adds to the store, by etcd's estimate.
+/// Proposes `entry` on behalf of the caller, and resolves when this member has applied it. `quota_bytes` is what
+/// it adds to the store, by etcd's estimate.
 ///
-/// The entry is built late because it is large, and would otherwise be part of the future.
+/// The order of the checks matters. A write that will be denied still counts against its user's rate. A write
+/// that is denied or limited raises no alarm.
+///
+/// The entry is built late and boxed because it is large, and would otherwise be part of the future.
 pub(super) async fn write(
     writes: &WritePath,
     context: &Context,
@@ -53,11 +62,25 @@ pub(super) async fn write(
     span: &mut Traced,
     entry: impl FnOnce() -> InternalRaftRequest,
 ) -> Result<Response, Error> {
-    let WritePath { database, log, authorizer, redirection, metrics } = writes;
+    let WritePath { database, log, authorizer, redirection, admission, sharing, metrics } = writes;
     redirection.admit(context.retries).await?;
-    quota::check(database, log, metrics, quota_bytes).await?;
-    let caller = context.caller(authorizer).await?;
-    let mut proposal = log.submit(entry().by(caller))?;
+    let usage = context.usage.as_deref();
+    let (mut proposal, claim) = {
+        let entry = Box::new(entry());
+        if let Some(usage) = usage.filter(|_| sharing.has_limits()) {
+            sharing.pace_write(usage, &entry).await?;
+        }
+        admission.wait_for_watchers(&entry, context.client).await;
+        let caller = context.authorize_write(authorizer, &entry).await?;
+        let is_root =
+            || caller.as_ref().is_some_and(|it| database.machine().auth().may_administer(it).is_ok());
+        let claim = sharing.claim(usage, &entry, is_root)?;
+        quota::check(database, log, metrics, quota_bytes).await?;
+        (log.submit((*entry).by(caller))?, claim)
+    };
+    if let Some(usage) = usage {
+        usage.proposed(quota_bytes);
+    }
     // A cancelled call frees its memory, but its entry stays in the log. So on cancellation the entry is
     // charged to the account, until it is applied or times out.
     let cancelled = scopeguard::guard((proposal.id, proposal.entry_bytes), |(id, bytes)| {
@@ -82,6 +105,14 @@ pub(super) async fn write(
     };
     let (id, _) = scopeguard::ScopeGuard::into_inner(cancelled);
     event("Receive raft result");
+    if let Some(claim) =
+        claim.filter(|_| !response.as_ref().is_err_and(|error| error.kind() == ErrorKind::Unavailable))
+    {
+        claim.settle();
+    }
+    if let (Some(seen), Ok(response)) = (context.seen(), &response) {
+        seen.note_response(response);
+    }
     match response {
         Err(_) if context.retries != Retries::Never && log.waiters().was_withdrawn(id) => {
             Err(Error::Withdrawn)

@@ -62,7 +62,12 @@ impl Reporter {
             Shortage::Refused => "memory_refused",
             Shortage::Disconnected => "stalled",
         };
-        self.held_back(account.user(), account.address().map_or(Remote::Unix, Remote::Tcp), reason);
+        let connection = account.connection();
+        self.held_back(
+            connection.user().as_deref(),
+            connection.address.map_or(Remote::Unix, Remote::Tcp),
+            reason,
+        );
     }
 
     fn held_back(&self, user: Option<&str>, remote: Remote, reason: &'static str) {

@@ -14,6 +14,7 @@ pub(crate) use watch_backpressure::StreamLag;
 
 use client::Reporter;
 use oxetcd_admission::{Memory, ThreadPermit, Threads};
+use oxetcd_api::etcdserverpb::InternalRaftRequest;
 use oxetcd_metrics::Metrics;
 use oxetcd_transport::server::Remote;
 use oxetcd_watch::Hub;
@@ -81,15 +82,15 @@ impl Admission {
         turn
     }
 
-    /// Delays a new write of keys from `remote` while a watch stream holds writes back.
+    /// Delays a new write from `remote` while a watch stream holds back writes of its keys.
     ///
     /// Holds have no effect while long reads queue for threads. A lookup then spends its time waiting for
     /// other clients' lists, and the writers must not wait for those too.
-    pub(crate) async fn wait_for_watchers(&self, remote: Remote) {
-        if self.watch_backpressure.is_held() && !self.threads.has_waiters() {
+    pub(crate) async fn wait_for_watchers(&self, entry: &InternalRaftRequest, remote: Remote) {
+        if self.watch_backpressure.is_held(entry) && !self.threads.has_waiters() {
             self.reporter.waited_for_watchers(remote);
             // Boxed to keep the future of every write small.
-            Box::pin(self.watch_backpressure.wait()).await;
+            Box::pin(self.watch_backpressure.wait(entry)).await;
         }
     }
 
@@ -120,18 +121,20 @@ impl Admission {
 mod tests {
     use super::*;
     use futures::FutureExt;
+    use oxetcd_api::{KeyRange, etcdserverpb::PutRequest};
 
     #[tokio::test]
     async fn hold_delays_no_write_while_long_reads_queue() {
         let budget = MemoryBudget::new(Some(16 << 20));
         let admission = Admission::new(budget, &Metrics::new(Default::default()));
-        let is_write_delayed = || admission.wait_for_watchers(Remote::Unix).now_or_never().is_none();
+        let put = InternalRaftRequest { put: Some(PutRequest::new("a", "")), ..Default::default() };
+        let is_write_delayed = || admission.wait_for_watchers(&put, Remote::Unix).now_or_never().is_none();
         let lister = Client::named("lister", Remote::Unix);
         let mut turns = Vec::new();
         for _ in 0..budget.threads() {
             turns.push(admission.thread_for(&lister).await);
         }
-        let _hold = admission.watch_backpressure.hold();
+        let _hold = admission.watch_backpressure.hold(vec![KeyRange::Single("a".into())]);
         assert!(is_write_delayed());
 
         let watcher = Client::named("watch", Remote::Unix);

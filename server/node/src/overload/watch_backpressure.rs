@@ -4,7 +4,7 @@
 //! record, so in a store that exceeds the page cache, writers can be faster than a stream's *lookups* of
 //! previous values. The stream would then fall behind without limit, however promptly its client reads.
 //!
-//! Such a stream takes a [`Hold`] for the duration of a lookup. New puts, deletions and transactions wait
+//! Such a stream takes a [`Hold`] for the duration of a lookup. New writes in its watchers' ranges wait
 //! before they are proposed, which also leaves the disk and the CPU to the lookup. They proceed while the
 //! stream sends, so the stream gains on them as long as its client reads faster than they write.
 //!
@@ -13,9 +13,14 @@
 //! * A hold never spans a wait for a client, and [`StreamLag`] denies holds to a stream that is behind
 //!   because of its client or because it replays history.
 //! * Writes ignore all holds while long reads queue for threads, so they never wait for a queue of lists.
-//! * Reads, leases, raft and the apply loop never wait. Neither do writes that enter at another member.
+//! * Reads, leases, raft and the apply loop never wait. Neither do writes of other keys, nor those that enter
+//!   at another member.
 
+use oxetcd_api::{KeyRange, etcdserverpb::InternalRaftRequest};
+use oxetcd_sharing::Change;
+use parking_lot::RwLock;
 use std::{
+    collections::HashMap,
     sync::atomic::{AtomicI64, AtomicUsize, Ordering},
     time::Duration,
 };
@@ -31,28 +36,37 @@ const MAX_REVISIONS: i64 = 20_000;
 /// The holds of all watch streams of a member.
 #[derive(Default)]
 pub(crate) struct WatchBackpressure {
-    holds: AtomicUsize,
+    /// The ranges of each hold, by its number.
+    holds: RwLock<HashMap<usize, Vec<KeyRange>>>,
+    next_number: AtomicUsize,
     released: Notify,
 }
 
-/// Delays new writes until it is dropped.
-pub(crate) struct Hold<'a>(&'a WatchBackpressure);
+/// Delays new writes in some ranges until it is dropped.
+pub(crate) struct Hold<'a> {
+    backpressure: &'a WatchBackpressure,
+    number: usize,
+}
 
 impl WatchBackpressure {
-    pub(crate) fn hold(&self) -> Hold<'_> {
-        self.holds.fetch_add(1, Ordering::SeqCst);
-        Hold(self)
+    pub(crate) fn hold(&self, ranges: Vec<KeyRange>) -> Hold<'_> {
+        let number = self.next_number.fetch_add(1, Ordering::Relaxed);
+        self.holds.write().insert(number, ranges);
+        Hold { backpressure: self, number }
     }
 
-    pub(super) fn is_held(&self) -> bool {
-        self.holds.load(Ordering::SeqCst) > 0
+    /// Whether `entry` may change a key in the ranges of a hold.
+    pub(super) fn is_held(&self, entry: &InternalRaftRequest) -> bool {
+        let holds = self.holds.read();
+        let is_held = |change: &Change<'_>| holds.values().flatten().any(|range| change.overlaps(range));
+        !holds.is_empty() && Change::all_of(entry).iter().any(is_held)
     }
 
-    /// Waits until a hold ends, or for [`MAX_DELAY`]. Returns at once if there is no hold.
-    pub(super) async fn wait(&self) {
+    /// Waits until a hold ends, or for [`MAX_DELAY`]. Returns at once if no hold concerns `entry`.
+    pub(super) async fn wait(&self, entry: &InternalRaftRequest) {
         // Created before the check, so that a release in between is not missed.
         let released = self.released.notified();
-        if self.is_held() {
+        if self.is_held(entry) {
             let _ = tokio::time::timeout(MAX_DELAY, released).await;
         }
     }
@@ -60,8 +74,8 @@ impl WatchBackpressure {
 
 impl Drop for Hold<'_> {
     fn drop(&mut self) {
-        self.0.holds.fetch_sub(1, Ordering::SeqCst);
-        self.0.released.notify_waiters();
+        self.backpressure.holds.write().remove(&self.number);
+        self.backpressure.released.notify_waiters();
     }
 }
 
@@ -102,6 +116,7 @@ impl StreamLag {
 mod tests {
     use super::*;
     use futures::FutureExt;
+    use oxetcd_api::etcdserverpb::PutRequest;
     use std::pin::pin;
 
     /// Simulates a stream that starts `lag` revisions behind, and handles 256 events in each cycle. Writers
@@ -162,11 +177,15 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn write_waits_for_only_one_of_many_holds() {
+    async fn write_waits_for_only_one_of_many_holds_and_only_in_their_ranges() {
         let backpressure = WatchBackpressure::default();
-        assert!(backpressure.wait().now_or_never().is_some());
-        let mut holds: Vec<_> = (0..1000).map(|_| backpressure.hold()).collect();
-        let mut write = pin!(backpressure.wait());
+        let [watched, other] = ["app/1", "other"]
+            .map(|key| InternalRaftRequest { put: Some(PutRequest::new(key, "")), ..Default::default() });
+        assert!(backpressure.wait(&watched).now_or_never().is_some());
+        let hold = |_| backpressure.hold(vec![KeyRange::prefix("app/".into())]);
+        let mut holds: Vec<_> = (0..1000).map(hold).collect();
+        assert!(backpressure.wait(&other).now_or_never().is_some());
+        let mut write = pin!(backpressure.wait(&watched));
         assert!(write.as_mut().now_or_never().is_none());
         holds.pop();
         assert!(write.now_or_never().is_some());

@@ -23,6 +23,7 @@ use crate::{
     log_sink::LogSink,
     overload::{Admission, MemoryBudget},
     peer::PeerClient,
+    sharing::Sharing,
     tasks::{Shutdown, Tasks},
     timeline::Timeline,
 };
@@ -39,6 +40,7 @@ pub(crate) struct Components {
     pub(crate) tasks: Tasks,
     pub(crate) admission: Arc<Admission>,
     pub(crate) database: Arc<Database>,
+    pub(crate) sharing: Arc<Sharing>,
     pub(crate) log: Arc<LogClient>,
     pub(crate) cluster: Arc<ClusterView>,
     pub(crate) health: Arc<Health>,
@@ -81,6 +83,13 @@ impl Components {
             machine,
             config.storage.quota_bytes,
             shutdown.clone(),
+            metrics.clone(),
+        ));
+        let sharing = Arc::new(Sharing::new(
+            config,
+            clock,
+            database.clone(),
+            admission.connections.clone(),
             metrics.clone(),
         ));
         let log = Arc::new(LogClient::new(
@@ -171,6 +180,8 @@ impl Components {
                 log.clone(),
                 authorizer.clone(),
                 redirection.clone(),
+                admission.clone(),
+                sharing.clone(),
                 metrics.clone(),
             ),
             hub: Weak::new(),
@@ -178,6 +189,7 @@ impl Components {
             tasks,
             admission,
             database,
+            sharing,
             log,
             cluster,
             health,

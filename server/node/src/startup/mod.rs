@@ -128,11 +128,14 @@ fn start<L: FnOnce() + Send + 'static>(
         None => database.note_compacted(database.machine().store().compacted()),
     }
     sample(metrics, database, log, admission, &hub);
+    // The stored limits are in force before the first request.
+    member.sharing.refresh();
     let apply = ApplyLoop {
         database: database.clone(),
         log: log.clone(),
         cluster: member.cluster.clone(),
         logins: member.authorizer.logins().clone(),
+        sharing: member.sharing.clone(),
         archiver: archive.as_ref().map(|archive| archive.archiver.clone()),
         metrics: metrics.clone(),
         clock,
@@ -173,6 +176,7 @@ fn spawn_tasks(config: &Config, member: &Components, clock: Clock) {
     tasks.essential("lease-expiry", leases.run());
     tasks.essential("timeouts", watch_leader(log.clone(), cluster.clone(), metrics.clone()));
     tasks.essential("logins", maintain_logins(member.authorizer.logins().clone(), clock, metrics.clone()));
+    tasks.essential("limits", member.sharing.clone().follow_limits());
     let admission = member.admission.clone();
     let hub = member.hub.clone();
     tasks.essential("memory-admission", async move { admission.close_stalled(hub).await });
@@ -195,6 +199,8 @@ fn spawn_monitors(config: &Config, member: &Components) {
     if let Some(autopilot) = &member.autopilot {
         monitor!(tasks, "autopilot", [autopilot], autopilot.run());
     }
+    let Components { sharing, hub, .. } = member;
+    monitor!(tasks, "offenders", [sharing, hub], sharing.name_offenders(hub));
     let integrity = &member.integrity;
     let interval = config.storage.corrupt_check_time;
     let compacted_interval =

@@ -20,6 +20,7 @@ use crate::{
     log::{Committed, DecidedChange, Entry, Payload, Snapshot},
     log_client::LogClient,
     protocol::apply::{self, ApplyHost, BatchObserver},
+    sharing::Sharing,
     tasks::{Shutdown, Tasks},
 };
 use bytes::Bytes;
@@ -62,6 +63,7 @@ pub(crate) struct ApplyLoop {
     pub(crate) log: Arc<LogClient>,
     pub(crate) cluster: Arc<ClusterView>,
     pub(crate) logins: Arc<Logins>,
+    pub(crate) sharing: Arc<Sharing>,
     pub(crate) archiver: Option<Arc<Archiver>>,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) clock: Clock,
@@ -171,6 +173,7 @@ impl ApplyLoop {
         #[cfg(feature = "failpoints")]
         oxetcd_failpoints::hit("applyAfterOpenSnapshot");
         let machine = self.database.owned_machine();
+        self.sharing.restored();
         self.database.measure();
         self.database.verify_in_background();
         // The old state's compactions are abandoned, so the clients that wait for them are released here. If
@@ -197,6 +200,7 @@ impl ApplyLoop {
         let machine = self.database.machine();
         apply::batch(self, &machine, entries, || Observer {
             cluster: &self.cluster,
+            sharing: &self.sharing,
             machine: &machine,
             archived: self.archiver.as_ref().map(|archiver| archiver.batch(&machine)),
             meter: ApplyMeter::new(&self.metrics, machine.store(), self.log.limits().warn_apply),
@@ -295,6 +299,7 @@ impl ApplyHost for ApplyLoop {
 /// Measures and archives one batch, and ends it when it has grown large or slow.
 struct Observer<'a> {
     cluster: &'a ClusterView,
+    sharing: &'a Sharing,
     machine: &'a Machine,
     archived: Option<Batch<'a>>,
     meter: ApplyMeter<'a>,
@@ -308,6 +313,7 @@ impl BatchObserver for Observer<'_> {
         if let Some(batch) = &mut self.archived {
             batch.entry(at, data, id, outcome, effects);
         }
+        self.sharing.applied(effects);
         self.meter.note(data, outcome, effects);
     }
 

@@ -26,7 +26,8 @@ const NAME: u32 = 1;
 const NAME_LEASE: u32 = 2;
 
 /// Appends the fields of the encoded `request` of the method at `path`. A malformed request adds nothing.
-pub(super) fn push(lines: &mut Vec<u8>, path: &str, request: &[u8]) {
+/// `branches` are those of [`oxetcd_node::Written`], or empty if it is unknown which ran.
+pub(super) fn push(lines: &mut Vec<u8>, path: &str, request: &[u8], branches: &[bool]) {
     if request.is_empty() {
         return;
     }
@@ -39,7 +40,7 @@ pub(super) fn push(lines: &mut Vec<u8>, path: &str, request: &[u8]) {
             keys(lines, fields::bytes(request, KEY), &[]);
             id(lines, "lease", fields::number(request, LEASE));
         }
-        "Txn" => decoded(lines, request, txn),
+        "Txn" => decoded(lines, request, |lines, request| txn(lines, request, branches)),
         "Compact" => decoded(lines, request, |lines, compaction: CompactionRequest| {
             number(lines, "revision", compaction.revision);
         }),
@@ -84,11 +85,11 @@ fn watch(lines: &mut Vec<u8>, request: WatchRequest) {
     }
 }
 
-/// Appends all comparisons, and the operations of both branches, because which branch ran is not known here.
-fn txn(lines: &mut Vec<u8>, txn: TxnRequest) {
+/// Appends the comparisons and the operations that ran. If that is unknown, appends those of all branches.
+fn txn(lines: &mut Vec<u8>, txn: TxnRequest, branches: &[bool]) {
     let mut compares = Vec::new();
     lines.extend_from_slice(b",\"operations\":[");
-    ops(lines, &mut compares, &txn);
+    ops(lines, &mut compares, &txn, &mut branches.iter());
     if !compares.is_empty() {
         lines.extend_from_slice(b"],\"compares\":[");
         lines.extend_from_slice(&compares);
@@ -96,17 +97,24 @@ fn txn(lines: &mut Vec<u8>, txn: TxnRequest) {
     lines.push(b']');
 }
 
-fn ops(lines: &mut Vec<u8>, compares: &mut Vec<u8>, txn: &TxnRequest) {
+fn ops(
+    lines: &mut Vec<u8>,
+    compares: &mut Vec<u8>,
+    txn: &TxnRequest,
+    branches: &mut std::slice::Iter<'_, bool>,
+) {
     for compare in &txn.compare {
         op(compares, "compare", &compare.key, &compare.range_end);
     }
-    for request in txn.success.iter().chain(&txn.failure).filter_map(|RequestOp { request }| request.as_ref())
-    {
+    let succeeded = branches.next().copied();
+    let success = txn.success.iter().filter(|_| succeeded != Some(false));
+    let failure = txn.failure.iter().filter(|_| succeeded != Some(true));
+    for request in success.chain(failure).filter_map(|RequestOp { request }| request.as_ref()) {
         match request {
             Request::RequestRange(range) => op(lines, "range", &range.key, &range.range_end),
             Request::RequestPut(put) => op(lines, "put", &put.key, &[]),
             Request::RequestDeleteRange(delete) => op(lines, "delete", &delete.key, &delete.range_end),
-            Request::RequestTxn(inner) => ops(lines, compares, inner),
+            Request::RequestTxn(inner) => ops(lines, compares, inner, branches),
         }
     }
 }
@@ -228,6 +236,7 @@ mod tests {
             path: path.into(),
             code: Code::PermissionDenied,
             took: Duration::from_micros(7),
+            outcome: Default::default(),
             http: None,
         };
         let mut lines = Lines::default();

@@ -63,6 +63,7 @@ impl Drop for HttpCall {
             path: std::mem::take(&mut self.method).into(),
             code,
             took: self.began.elapsed(),
+            outcome: Default::default(),
             http: Some(std::mem::take(&mut self.details)),
         };
         self.audit.record(record, &[]);

@@ -3,7 +3,7 @@
 //! This runs tens of thousands of times a second and competes with requests for CPU. So the common case (an
 //! IPv4 address, plain text, the same second as in the previous line) avoids `fmt`.
 
-use super::{Record, details};
+use super::{Outcome, Record, details};
 use oxetcd_api::internal::decoded_size;
 use oxetcd_logging::time_stamp;
 use oxetcd_transport::server::Remote;
@@ -42,11 +42,24 @@ impl Lines {
             name(lines, "certificate", certificate.as_bytes());
         }
         name(lines, "method", record.path.trim_start_matches('/').as_bytes());
+        let Outcome { request_bytes, response_bytes, revision, succeeded } = record.outcome;
+        let written = record.user.as_ref().and_then(|seen| seen.written());
+        let branches = written.map_or(succeeded.as_slice(), |written| &written.branches);
         if record.code == Code::Ok || decoded_size::is_describable(&record.path, request) {
-            details::push(lines, &record.path, request);
+            details::push(lines, &record.path, request, branches);
         } else {
             lines.extend_from_slice(b",\"too_large\":true");
         }
+        if let Some(succeeded) = branches.first().filter(|_| record.path.ends_with("/Txn")) {
+            let _ = write!(lines, ",\"succeeded\":{succeeded}");
+        }
+        number(lines, "deleted", written.map_or(0, |written| written.deleted));
+        // The line of a compaction has the revision of its request.
+        if !record.path.ends_with("/Compact") {
+            number(lines, "revision", revision);
+        }
+        number(lines, "request_bytes", request_bytes as i64);
+        number(lines, "response_bytes", response_bytes as i64);
         if let Some(lease) = record.user.as_ref().and_then(|seen| seen.granted_lease().get()) {
             id(lines, "granted_lease", lease.cast_unsigned());
         }
@@ -153,7 +166,11 @@ fn base64(lines: &mut Vec<u8>, bytes: &[u8]) {
 /// Appends a field with a number; 0 is left out.
 pub(super) fn number(lines: &mut Vec<u8>, field: &str, value: i64) {
     if value != 0 {
-        let _ = write!(lines, ",\"{field}\":{value}");
+        key(lines, &[field]);
+        if value < 0 {
+            lines.push(b'-');
+        }
+        digits(lines, value.unsigned_abs(), 1);
     }
 }
 
@@ -193,6 +210,7 @@ mod tests {
                     path: "/a/B".into(),
                     code: Code::Ok,
                     took: Duration::from_micros(took.into()),
+                    outcome: Default::default(),
                     http: None,
                 };
                 lines.text.clear();

@@ -15,7 +15,7 @@ mod line;
 mod queue;
 
 pub use http_call::HttpCall;
-pub(crate) use queue::Record;
+pub(crate) use queue::{Outcome, Record};
 
 use line::Lines;
 use oxetcd_logging::LogFile;
@@ -182,6 +182,7 @@ mod tests {
             path: "/etcdserverpb.Cluster/MemberList".into(),
             code: Code::Ok,
             took: Duration::from_micros(7),
+            outcome: Default::default(),
             http: None,
         }
     }

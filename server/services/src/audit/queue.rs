@@ -37,7 +37,32 @@ pub(crate) struct Record {
     pub(crate) code: Code,
     /// How long it took.
     pub(crate) took: Duration,
+    pub(crate) outcome: Outcome,
     pub(crate) http: Option<HttpDetails>,
+}
+
+/// The sizes of a call, and what its response says.
+#[derive(Default)]
+pub(crate) struct Outcome {
+    pub(crate) request_bytes: usize,
+    pub(crate) response_bytes: usize,
+    /// The revision in the response's header, or 0.
+    pub(super) revision: i64,
+    /// For a transaction, whether its comparisons held.
+    pub(super) succeeded: Option<bool>,
+}
+
+impl Outcome {
+    /// Reads the response of the method at `path`. Its `first` buffer holds all but its records.
+    pub(crate) fn read_response(&mut self, path: &str, first: &[u8]) {
+        const HEADER: u32 = 1;
+        const REVISION: u32 = 3;
+        const SUCCEEDED: u32 = 2;
+        let response = first.get(oxetcd_transport::server::unary::PREFIX_BYTES..).unwrap_or_default();
+        let header = fields::of(response).next().filter(|field| field.tag == HEADER);
+        self.revision = header.map_or(0, |header| fields::number(header.bytes, REVISION).cast_signed());
+        self.succeeded = path.ends_with("/Txn").then(|| fields::number(response, SUCCEEDED) != 0);
+    }
 }
 
 /// The queue; see the module's header.
@@ -143,6 +168,7 @@ mod tests {
             path: "/etcdserverpb.KV/Range".into(),
             code: Code::Ok,
             took: Duration::ZERO,
+            outcome: Default::default(),
             http: None,
         }
     }

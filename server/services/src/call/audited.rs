@@ -1,6 +1,6 @@
 //! The audit log's record of a call: the caller, and the request.
 
-use crate::audit::{Audit, Record};
+use crate::audit::{Audit, Outcome, Record};
 use bytes::Bytes;
 use oxetcd_api::etcdserverpb::{WatchCreateRequest, WatchRequest, watch_request::RequestUnion};
 use oxetcd_node::UserSlot;
@@ -29,6 +29,7 @@ pub(crate) struct Audited {
     pub(crate) message: Option<Bytes>,
     /// The first bytes of a stream.
     pub(crate) kept: Vec<u8>,
+    pub(crate) outcome: Outcome,
 }
 
 impl Audited {
@@ -45,8 +46,8 @@ impl Audited {
 
     /// Queues the record of the finished call.
     pub(super) fn end(self, code: Code, took: Duration) {
-        let Audited { audit, path, remote, user, message, kept } = self;
-        let record = Record { ended: SystemTime::now(), remote, user, path, code, took, http: None };
+        let Audited { audit, path, remote, user, message, kept, outcome } = self;
+        let record = Record { ended: SystemTime::now(), remote, user, path, code, took, outcome, http: None };
         audit.record(record, message.as_deref().or(first_message(&kept)).unwrap_or_default());
     }
 }
@@ -70,6 +71,7 @@ impl WatcherAudit {
             path: CREATE_WATCHER.into(),
             code,
             took: Duration::ZERO,
+            outcome: Default::default(),
             http: None,
         };
         let request = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create.clone())) };

@@ -4,6 +4,7 @@
 //! bodies wrapped ([`Metered`]), which also sees when a stream ends, however it ends.
 
 mod audited;
+pub(crate) mod limited;
 mod memory;
 mod metered;
 mod proxy_meter;
@@ -19,7 +20,7 @@ use bytes::Bytes;
 use http::{HeaderMap, HeaderName, header::USER_AGENT};
 use oxetcd_logging::time_stamp;
 use oxetcd_metrics::{GrpcMethod, Metrics, ParentSpan, Span};
-use oxetcd_node::describe_request;
+use oxetcd_node::{CallUsage, describe_request};
 use oxetcd_transport::server::Remote;
 use std::{
     sync::Arc,
@@ -51,6 +52,8 @@ pub(crate) struct Call {
     method: Option<Arc<GrpcMethod>>,
     began: Instant,
     ended: bool,
+    /// Set if the call counts for a user and a connection.
+    usage: Option<Arc<CallUsage>>,
     /// The record for the audit log, if that is enabled.
     audited: Option<Box<Audited>>,
     /// Set if the call is traced. Boxed, because it would be most of this struct's size.
@@ -81,7 +84,15 @@ impl Call {
             metrics.server.client_request(version, method.is_stream());
         }
         let span = metrics.traces.begin(path, headers).map(Box::new);
-        Call { metrics: metrics.clone(), method, began: Instant::now(), ended: false, audited: None, span }
+        Call {
+            metrics: metrics.clone(),
+            method,
+            began: Instant::now(),
+            ended: false,
+            usage: None,
+            audited: None,
+            span,
+        }
     }
 
     /// The parent of its child spans, if it is traced.
@@ -90,19 +101,41 @@ impl Call {
     }
 
     /// Counts received messages and their total size.
-    pub(crate) fn received(&self, messages: u64, bytes: usize) {
+    pub(crate) fn received(&mut self, messages: u64, bytes: usize) {
         if let Some(method) = &self.method {
             method.received(messages);
+        }
+        if let Some(usage) = &self.usage {
+            usage.received(messages, bytes);
+        }
+        if let Some(audited) = &mut self.audited {
+            audited.outcome.request_bytes += bytes;
         }
         self.metrics.network.client_received_bytes.inc_by(bytes as u64);
     }
 
     /// Counts sent messages and their total size.
-    pub(crate) fn sent(&self, messages: u64, bytes: usize) {
+    pub(crate) fn sent(&mut self, messages: u64, bytes: usize) {
         if let Some(method) = &self.method {
             method.sent(messages);
         }
+        if let Some(usage) = &self.usage {
+            usage.sent(bytes);
+        }
+        if let Some(audited) = &mut self.audited {
+            audited.outcome.response_bytes += bytes;
+        }
         self.metrics.network.client_sent_bytes.inc_by(bytes as u64);
+    }
+
+    /// Counts the call in `usage`.
+    pub(crate) fn attribute(&mut self, usage: Arc<CallUsage>) {
+        self.usage = Some(usage);
+    }
+
+    /// The record in which the call counts.
+    pub(crate) fn usage(&self) -> Option<&CallUsage> {
+        self.usage.as_deref()
     }
 
     /// Records the call in the audit log when it ends.
@@ -122,6 +155,13 @@ impl Call {
         }
     }
 
+    /// Passes the first buffer of a unary call's response to the audit record.
+    pub(crate) fn observe_response(&mut self, first: &[u8]) {
+        if let Some(audited) = &mut self.audited {
+            audited.outcome.read_response(&audited.path, first);
+        }
+    }
+
     /// Passes received bytes of the request body to the audit record.
     fn observe(&mut self, data: &[u8]) {
         if let Some(audited) = &mut self.audited {
@@ -132,6 +172,11 @@ impl Call {
     /// The call ends with `code`. Returns how long it took.
     pub(crate) fn end(&mut self, code: Code) -> Duration {
         let took = self.began.elapsed();
+        let is_refusal =
+            matches!(code, Code::ResourceExhausted | Code::PermissionDenied | Code::Unauthenticated);
+        if let Some(usage) = self.usage.take().filter(|_| is_refusal) {
+            usage.refused();
+        }
         if let Some(audited) = self.audited.take() {
             audited.end(code, took);
         }

@@ -95,7 +95,11 @@ macro_rules! blocking {
     ($serve:path) => {
         async |call: Received<'_>, memory: &mut CallMemory| {
             memory.release();
-            memory.written(encode($serve(call.local().await?, call.decode()?).await)?).await
+            let response = tokio::select! {
+                response = $serve(call.local().await?, call.decode()?) => response,
+                error = call.node.clients().suspension(call.context) => Err(status::of(error)),
+            };
+            memory.written(encode(response)?).await
         }
     };
 }

@@ -5,7 +5,7 @@
 
 use crate::status;
 use http::HeaderMap;
-use oxetcd_node::{Error, Node};
+use oxetcd_node::{Context, Error, Node};
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
@@ -30,14 +30,16 @@ pub(super) fn requires_leader(headers: &HeaderMap) -> bool {
     headers.get(REQUIRE_LEADER.0).is_some_and(|value| value.as_bytes() == REQUIRE_LEADER.1)
 }
 
-/// Resolves when a long-lived stream must end: at shutdown, or after the loss of a leader that `headers`
-/// require.
+/// Resolves when a long-lived stream must end: at shutdown, when its user is suspended, or after the loss of a
+/// leader that `headers` require.
 pub(crate) fn end_of_stream(
     node: &Node,
+    context: &Context,
     headers: &HeaderMap,
     closing: CancellationToken,
 ) -> impl Future<Output = Status> + Send + use<> {
     let leader_lost = requires_leader(headers).then(|| node.leader_lost());
+    let suspension = node.clients().suspension(context);
     async move {
         let leader_lost = async {
             match leader_lost {
@@ -47,6 +49,7 @@ pub(crate) fn end_of_stream(
         };
         status::of(tokio::select! {
             () = leader_lost => Error::NoLeader,
+            error = suspension => error,
             () = closing.cancelled() => Error::Stopped,
         })
     }

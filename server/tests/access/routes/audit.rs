@@ -133,7 +133,7 @@ async fn large_requests_keep_all_their_keys() {
     let line = audited.take("Txn", |line| line["method"] == "etcdserverpb.KV/Txn").await;
     assert_eq!(
         (line["operations"].as_array().unwrap().len(), &line["compares"][0]["key"]),
-        (200, &json!("/kl"))
+        (100, &json!("/kl"))
     );
     let campaign = json!({"name": "L2tl", "value": "dmFs".repeat(50_000)});
     client.send(POST, "/v3/election/campaign", &campaign.to_string()).await;

@@ -22,6 +22,7 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use indicatif::ProgressBar;
 use oxetcd_api::{
     etcdserverpb::{DeleteRangeRequest, PutRequest, RequestOp, request_op::Request},
+    internal::limits::LIMITS_PREFIX,
     mvccpb::{Event, event::EventType},
 };
 use oxetcd_client::{Client, Credentials, Error, TlsConnector, TlsOptions, mirror::Syncer};
@@ -211,18 +212,19 @@ impl Mirror {
             && let Some(page) = self.retry("source", async || syncer.next_page().await).await?
         {
             for kvs in page.chunks(COPY_BATCH_KEYS) {
-                let operations =
-                    kvs.iter().map(|kv| self.put(kv.key.clone(), kv.value.clone()).into()).collect();
+                let kvs = kvs.iter().filter(|kv| self.copies(&kv.key));
+                let operations = kvs.map(|kv| self.put(kv.key.clone(), kv.value.clone()).into()).collect();
                 backlog
                     .push(&Batch { operations, is_atomic: false, existing_key: None }.encode_to_vec())
                     .await;
             }
         }
         let mut watch = syncer.updates();
-        while let Some(update) = watch.next().await {
+        while let Some(mut update) = watch.next().await {
             if let Some(error) = update.error {
                 return Err(error);
             }
+            update.response.events.retain(|event| event.kv.as_ref().is_none_or(|kv| self.copies(&kv.key)));
             for events in group(&update.response.events, self.max_operations) {
                 let operations = events.iter().map(|event| self.operation(event)).collect();
                 // The version of a deletion is 0.
@@ -293,6 +295,14 @@ impl Mirror {
 
     fn put(&self, key: Bytes, value: Bytes) -> PutRequest {
         PutRequest { key: self.renamed(&key), value, ..PutRequest::default() }
+    }
+
+    /// Whether `key` is mirrored. Each cluster has its own limits, unless the prefixes name them.
+    fn copies(&self, key: &[u8]) -> bool {
+        let is_limit = |key: &[u8]| key.starts_with(LIMITS_PREFIX.as_bytes());
+        is_limit(&self.prefix)
+            || is_limit(&self.destination_prefix)
+            || !(is_limit(key) || is_limit(&self.renamed(key)))
     }
 
     /// The key in the destination.

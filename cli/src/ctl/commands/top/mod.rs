@@ -1,10 +1,11 @@
-//! `top`: live key counts, sizes and write rates by prefix.
+//! `top`: live key counts, sizes and write rates by prefix, or the load of [users].
 //!
-//! It uses only the public API: one paginated read at a fixed revision, then a watch with previous values.
+//! For prefixes it uses only the public API: one paginated read at a fixed revision, then a watch with previous values.
 //! The totals are therefore exact, and cost the members one scan and one watcher. Only totals per prefix are
 //! kept, no keys.
 
 mod sums;
+mod users;
 mod view;
 
 use super::{bad_args, failed, prefix_range};
@@ -13,6 +14,7 @@ use crate::{
     ctl::{Session, UTILITY},
     go::words::human_bytes,
     interrupt::{exit_on_interrupt, fail_on_interrupt},
+    print::Format,
 };
 use oxetcd_api::etcdserverpb::{RangeRequest, StatusRequest, WatchCreateRequest};
 use oxetcd_client::{Client, Error};
@@ -25,24 +27,27 @@ const PAGE_KEYS: i64 = 500;
 /// The shortest refresh interval.
 const INTERVAL_MIN: Duration = Duration::from_millis(100);
 
+static BY: Flag = Flag::text("by", "prefix", "what to rank (prefix, user)").choices(&["prefix", "user"]);
 static DEPTH: Flag = Flag::new("depth", Kind::Uint, "1", "number of '/'-separated key segments in a prefix");
 static INTERVAL: Flag =
     Flag::new("interval", Kind::Duration, "2s", "refresh interval, over which rates are averaged");
 static LIMIT: Flag =
-    Flag::new("limit", Kind::Uint, "20", "maximum number of prefixes shown; the rest are summed up");
+    Flag::new("limit", Kind::Uint, "20", "maximum number of rows; further prefixes are summed up");
 static SORT: Flag =
     Flag::text("sort", "bytes", "sort column (bytes, keys, writes)").choices(&["bytes", "keys", "writes"]);
-static ONCE: Flag = Flag::switch("once", "show one interval and exit (implied if stdout is not a terminal)");
+static ONCE: Flag =
+    Flag::switch("once", "show one interval and exit (implied by JSON, or if stdout is not a terminal)");
 
 pub(super) static TOP: Command = Command {
     usage: "[options] [prefix]",
-    example: "  etcdctl top --depth 2 --once",
+    example: "  etcdctl top --depth 2 --once\n  etcdctl top --by user",
     group: Some(UTILITY),
     long: "Shows key counts, sizes and write rates by prefix, for the keys under [prefix] or for all keys. It reads \
-           all values once, then watches for changes. The official etcdctl has no such command.",
-    flags: &[&DEPTH, &INTERVAL, &LIMIT, &SORT, &ONCE],
+           all values once, then watches for changes. With --by user, which needs the role root, it shows \
+           the load of each user on all members: first those who are being refused, then the busiest. The official etcdctl has no such command.",
+    flags: &[&BY, &DEPTH, &INTERVAL, &LIMIT, &SORT, &ONCE],
     run: Some(|invocation| Box::pin(run(invocation))),
-    ..Command::new("top", "Shows keys, bytes and writes by prefix")
+    ..Command::new("top", "Shows keys, bytes and writes by prefix, or the load by user")
 };
 
 async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
@@ -58,11 +63,23 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     let interval = matches.duration(&INTERVAL).wait().max(INTERVAL_MIN);
     let depth = number(&DEPTH);
     let limit = number(&LIMIT);
-    let redraws = !matches.bool(&ONCE) && std::io::stdout().is_terminal();
+    let is_json = session.style.format == Format::Json;
+    let redraws = !matches.bool(&ONCE) && !is_json && std::io::stdout().is_terminal();
     if matches.bool(&ONCE) {
         fail_on_interrupt()?;
     } else {
         exit_on_interrupt()?;
+    }
+    match matches.text(&BY).as_str() {
+        "user" if !matches.args.is_empty() || matches.is_set(&DEPTH) || matches.is_set(&SORT) => {
+            return Err(bad_args("top --by user takes no prefix, --depth or --sort"));
+        }
+        "user" => return users::run(&session, interval, limit, redraws).await,
+        "prefix" if matches!(session.style.format, Format::Fields | Format::Protobuf) => {
+            return Err(bad_args("the output formats are simple, table and json"));
+        }
+        "prefix" => {}
+        _ => return Err(bad_args("--by must be prefix or user")),
     }
     let client = session.connect().await?;
     let mut top = Top { sums: Sums::new(&prefix, depth), revision: 0, client, prefix };
@@ -76,7 +93,8 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
         }
         let window = session.out.window().filter(|_| redraws);
         let limit = window.map_or(limit, |window| limit.min(window.rows.saturating_sub(other_lines)));
-        view::show(&session.out, &top.sums, top.revision, took, order, limit);
+        let show = if is_json { view::show_json } else { view::show };
+        show(&session.out, &top.sums, top.revision, took, order, limit);
         session.out.flush();
         if let Some(note) = &note {
             errln!("{note}");

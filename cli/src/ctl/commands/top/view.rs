@@ -2,6 +2,8 @@
 
 use super::sums::{Sum, Sums};
 use crate::{go::words::human_bytes, print::Output};
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use serde_json::json;
 use std::{cmp::Reverse, time::Duration};
 
 /// Lines other than prefix rows: revision, header, two totals and the cursor's.
@@ -35,20 +37,68 @@ impl Order {
     }
 }
 
-/// Shows the sums; `took` is the length of the interval.
-pub(super) fn show(out: &Output, sums: &Sums, revision: i64, took: Duration, order: Order, limit: usize) {
+/// The first prefixes in some order, and the totals.
+struct Ranking<'a> {
+    rows: Vec<(&'a [u8], Sum)>,
+    all: Sum,
+    /// The total of the prefixes that have no row, and their number.
+    rest: Sum,
+    hidden: usize,
+}
+
+fn rank(sums: &Sums, order: Order, limit: usize) -> Ranking<'_> {
     let mut rows: Vec<(&[u8], Sum)> = sums.iter().collect();
     rows.sort_by_key(|(_, sum)| Reverse(order.of(sum)));
     let all = rows.iter().fold(sums.rest(), |all, (_, sum)| all.plus(*sum));
     let hidden = rows.split_off(limit.min(rows.len()));
     let rest = hidden.iter().fold(sums.rest(), |rest, (_, sum)| rest.plus(*sum));
+    Ranking { rows, all, rest, hidden: hidden.len() }
+}
+
+/// As [`show`], as one line of JSON.
+pub(super) fn show_json(
+    out: &Output,
+    sums: &Sums,
+    revision: i64,
+    took: Duration,
+    order: Order,
+    limit: usize,
+) {
+    let Ranking { rows, all, rest, .. } = rank(sums, order, limit);
+    let seconds = took.as_secs_f64().max(1e-3);
+    let fields = |sum: &Sum| {
+        json!({
+            "keys": sum.keys,
+            "bytes": sum.bytes,
+            "puts_per_s": sum.puts as f64 / seconds,
+            "deletes_per_s": sum.deletes as f64 / seconds,
+            "written_bytes_per_s": sum.put_bytes as f64 / seconds,
+        })
+    };
+    let mut prefixes = Vec::new();
+    for (prefix, sum) in rows {
+        let mut row = fields(&sum);
+        match str::from_utf8(prefix) {
+            Ok(text) => row["prefix"] = text.into(),
+            Err(_) => row["prefix_base64"] = STANDARD.encode(prefix).into(),
+        }
+        prefixes.push(row);
+    }
+    out.line(
+        json!({ "revision": revision, "all": fields(&all), "prefixes": prefixes, "others": fields(&rest) }),
+    );
+}
+
+/// Shows the sums; `took` is the length of the interval.
+pub(super) fn show(out: &Output, sums: &Sums, revision: i64, took: Duration, order: Order, limit: usize) {
+    let Ranking { rows, all, rest, hidden } = rank(sums, order, limit);
     out.line(format_args!("revision {revision}, {} s", round(took.as_secs_f64())));
     let titles = ["KEYS", "BYTES", "PUTS/S", "DELETES/S", "WRITTEN/S"];
     let mut lines = vec![(titles.map(str::to_owned), "PREFIX".to_owned())];
     lines.push((cells(&all, took), "(all)".to_owned()));
     lines.extend(rows.iter().map(|(prefix, sum)| (cells(sum, took), prefix.escape_ascii().to_string())));
     if rest != Sum::default() {
-        lines.push((cells(&rest, took), format!("({} others)", hidden.len())));
+        lines.push((cells(&rest, took), format!("({hidden} others)")));
     }
     let width = |column: usize| lines.iter().map(|(cells, _)| cells[column].len()).max().unwrap_or(0);
     let widths: [usize; 5] = std::array::from_fn(width);

@@ -20,6 +20,7 @@ use crate::{
     authz::{Authorizer, Context},
     handles::ReadPath,
     health::Health,
+    sharing::{CountedStream, Sharing},
 };
 use bytes::Bytes;
 use futures::{Stream, StreamExt, TryStreamExt};
@@ -56,6 +57,7 @@ pub struct Watches<'a> {
     pub(crate) health: &'a Arc<Health>,
     pub(crate) hub: &'a Weak<Hub>,
     pub(crate) reads: &'a Arc<ReadPath>,
+    pub(crate) sharing: &'a Arc<Sharing>,
 }
 
 /// The options of a stream that depend on its protocol.
@@ -73,7 +75,7 @@ pub type OnCreate = Box<dyn Fn(&WatchCreateRequest, Result<(), ErrorKind>) + Sen
 /// The state shared by both halves of a stream.
 struct Session {
     queue: Arc<ReplyQueue>,
-    stream: oxetcd_watch::Stream,
+    stream: Arc<CountedStream>,
     permissions: Permissions,
     /// Notified when replies were taken from the queue.
     taken: Notify,
@@ -101,7 +103,7 @@ impl Watches<'_> {
     ) -> Result<WatchStream, Error> {
         let hub = self.hub.upgrade().ok_or(Error::Stopped)?;
         let queue = Arc::new(ReplyQueue::new(QueueLimit::default()));
-        let stream = hub.open(queue.clone());
+        let stream = self.sharing.count_stream(hub.open(queue.clone()), context.usage.clone());
         let permissions = Permissions::new(self.authorizer.clone());
         let session = Arc::new(Session {
             queue,
@@ -116,7 +118,7 @@ impl Watches<'_> {
         let redirector = Redirector::new(self.health, &session, &context, options.requires_leader);
         // Only the whole stream is redirected. A single watcher's error would cancel it for good.
         let context = context.with_retries(false);
-        let lookups = Lookups::new(self.reads.clone(), &context);
+        let lookups = Lookups::new(self.reads.clone(), session.stream.clone(), &context);
         let interval = Duration::from_millis(self.reads.limits().watch_progress_interval_ms);
         let request_loop =
             RequestLoop::new(interval, context, session.clone(), done.clone(), options.on_create);
@@ -271,6 +273,9 @@ impl WatchStream {
         }
         if batch.iter().any(|reply| matches!(reply.body, ReplyBody::Created)) {
             self.lookups.lag.reset();
+        }
+        if batch.iter().any(|reply| matches!(reply.body, ReplyBody::Compacted(_) | ReplyBody::Ended(_))) {
+            stream.recount();
         }
         self.replies = batch.into();
     }

@@ -120,12 +120,13 @@ impl Permissions {
         }
     }
 
-    /// Creates a watcher if the caller may read its range, and returns its id.
+    /// Creates a watcher if the limits have `admitted` it and the caller may read its range, and returns its id.
     pub(super) async fn create(
         &self,
         stream: &Stream,
         context: &Context,
         request: &WatchCreateRequest,
+        admitted: Result<(), Error>,
     ) -> Result<i64, ErrorKind> {
         let mut caller = context.caller(&self.authorizer).await;
         if let (Ok(Some(caller)), Some(_)) = (&mut caller, &context.identified) {
@@ -142,7 +143,7 @@ impl Permissions {
         // The hub refuses a request that is malformed, or whose id is in use.
         let mut refusal = ErrorKind::InvalidArgument;
         let created = stream.create_watcher_if(request, |range| {
-            let checked = caller.and_then(|caller| {
+            let checked = admitted.and(caller).and_then(|caller| {
                 may_watch(&machine, caller.as_ref(), range)?;
                 let user = caller
                     .map(|caller| caller.name)

@@ -21,10 +21,11 @@ use crate::{
         response::Segment,
     },
     overload::{Client, StreamLag},
+    sharing::CountedStream,
 };
 use futures::{FutureExt, future::BoxFuture};
 use oxetcd_admission::Account;
-use oxetcd_api::Event;
+use oxetcd_api::{Event, KeyRange};
 use oxetcd_machine::Machine;
 use oxetcd_mvcc::internal::PreviousReader;
 use oxetcd_watch::{EventSet, Frames, WatchReply, internal::MissingPrevious};
@@ -64,6 +65,7 @@ pub(super) type PendingLookup = BoxFuture<'static, Result<Vec<Message>, Error>>;
 /// Starts the lookups of one stream, one at a time.
 pub(super) struct Lookups {
     reads: Arc<ReadPath>,
+    stream: Arc<CountedStream>,
     client: Client,
     account: Option<Arc<Account>>,
     /// Whether the consumer takes [`LaterEvents`](super::LaterEvents). Otherwise all values are shared.
@@ -77,11 +79,12 @@ pub(super) struct Lookups {
 }
 
 impl Lookups {
-    pub(super) fn new(reads: Arc<ReadPath>, context: &Context) -> Self {
+    pub(super) fn new(reads: Arc<ReadPath>, stream: Arc<CountedStream>, context: &Context) -> Self {
         // A separate fair-queue identity, so that events do not queue behind the connection's reads.
         let client = Client::named("watch", context.client);
         Lookups {
             reads,
+            stream,
             client,
             account: context.account.clone(),
             is_in_parts: false,
@@ -151,12 +154,20 @@ impl Lookups {
         };
         let reads = self.reads.clone();
         let lag = self.lag.clone();
+        let stream = self.stream.clone();
+        let mut ids: Vec<i64> =
+            replies.iter().filter(|it| it.wants_previous()).map(|it| it.watch_id).collect();
+        let ranges = move || {
+            ids.sort_unstable();
+            ids.dedup();
+            stream.ranges(&ids)
+        };
         Some(Box::pin(async move {
             if must_yield {
                 tokio::task::yield_now().await;
             }
             detached_if_pending(Box::pin(async move {
-                lookup().run_with_backpressure(&reads, &lag, oldest).await
+                lookup().run_with_backpressure(&reads, &lag, oldest, ranges).await
             }))
             .await
         }))
@@ -201,17 +212,18 @@ struct Lookup {
 }
 
 impl Lookup {
-    /// Runs the lookup, and delays new writes meanwhile if lookups keep the stream behind. `oldest` is the
+    /// Runs the lookup, and delays new writes in `ranges` meanwhile if lookups keep the stream behind. `oldest` is the
     /// revision of the stream's oldest waiting event.
     async fn run_with_backpressure(
         self: Arc<Self>,
         reads: &Arc<ReadPath>,
         lag: &StreamLag,
         oldest: i64,
+        ranges: impl FnOnce() -> Vec<KeyRange>,
     ) -> Result<Vec<Message>, Error> {
         let began_at = self.machine.store().revision();
         let holds_writes = lag.begin_lookup(began_at - oldest) && self.has_backlog();
-        let _hold = holds_writes.then(|| reads.admission().watch_backpressure.hold());
+        let _hold = holds_writes.then(|| reads.admission().watch_backpressure.hold(ranges()));
         let messages = self.clone().run(reads).await;
         lag.end_lookup(self.machine.store().revision() - began_at);
         messages

@@ -1,7 +1,7 @@
 //! The half of a watch stream that serves the client's requests.
 
 use super::{OnCreate, Session, redirector::Redirector};
-use crate::{authz::Context, observe::spans};
+use crate::{ErrorKind, authz::Context, observe::spans};
 use futures::{StreamExt, future::OptionFuture, stream::BoxStream};
 use oxetcd_api::etcdserverpb::{WatchRequest, watch_request::RequestUnion};
 use oxetcd_metrics::ChildSpan;
@@ -95,7 +95,12 @@ impl RequestLoop {
                     redirector.admit(&create).await;
                 }
                 let span = spans::watch(self.context.span.as_ref(), &create);
-                let created = permissions.create(stream, &self.context, &create).await;
+                let admitted = stream.admit_watcher().await;
+                let created = permissions.create(stream, &self.context, &create, admitted).await;
+                stream.recount();
+                if created.is_err_and(|kind| kind != ErrorKind::InvalidArgument) {
+                    stream.usage.refused();
+                }
                 self.spans.extend(created.ok().zip(span));
                 if let Some(on_create) = &self.on_create {
                     on_create(&create, created.map(drop));
@@ -104,6 +109,7 @@ impl RequestLoop {
             Some(RequestUnion::CancelRequest(cancel)) => {
                 self.spans.remove(&cancel.watch_id);
                 permissions.cancel(stream, cancel.watch_id);
+                stream.recount();
             }
             Some(RequestUnion::ProgressRequest(_)) => stream.request_progress(),
             // A request type of a later version; etcd ignores those too.

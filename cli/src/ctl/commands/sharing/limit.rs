@@ -1,0 +1,201 @@
+//! `limit`: sets, lists and removes the limits of users and prefixes.
+
+use super::{
+    super::{bad_args, expect_args, failed},
+    Reports, show_rows,
+};
+use crate::{
+    args::{Command, Failure, Flag, Invocation},
+    ctl::{MAINTENANCE, Session},
+    print::{counted, one_line},
+};
+use bytesize::ByteSize;
+use oxetcd_api::etcdserverpb::{
+    DeleteRangeRequest, PutRequest, RequestOp, TxnRequest, response_op::Response,
+};
+use oxetcd_client::Client;
+use oxetcd_sharing::{
+    Kind,
+    report::{LimitUse, NO_COMPACTION},
+};
+use std::collections::BTreeMap;
+
+/// The value that removes one limit.
+const NONE: &str = "none";
+
+static BYTES: Flag =
+    Flag::text(Kind::Bytes.name(), "", "size of the keys and values with their history, such as 200MiB");
+static KEYS: Flag = Flag::text(Kind::Keys.name(), "", "number of keys");
+static REQUESTS: Flag = Flag::text(Kind::Requests.name(), "", "requests per second; 0 suspends the user");
+static WRITE_BYTES: Flag =
+    Flag::text(Kind::WriteBytes.name(), "", "size of the writes per second, such as 1MiB");
+static LEASES: Flag = Flag::text(Kind::Leases.name(), "", "number of leases");
+static WATCHERS: Flag = Flag::text(Kind::Watchers.name(), "", "number of watchers");
+
+pub(in crate::ctl::commands) static LIMIT: Command = Command {
+    group: Some(MAINTENANCE),
+    long: "Limits what a user or a prefix may use of a shared cluster. With authentication, this needs the role \
+           root, and root is never limited. The official etcdctl has no such command.",
+    commands: &[&PREFIX, &USER, &LIST, &REMOVE],
+    ..Command::new("limit", "Limits what users and prefixes may use")
+};
+
+static PREFIX: Command = Command {
+    usage: "[options] <prefix>",
+    example: "  etcdctl limit prefix /batch/ --bytes 200MiB --keys 50000",
+    long: "Limits the size of the keys with a prefix. Limits that are not given stay, and the value none removes one.",
+    flags: &[&BYTES, &KEYS],
+    run: Some(|invocation| Box::pin(set(invocation))),
+    ..Command::new("prefix", "Limits the size of the keys with a prefix")
+};
+
+static USER: Command = Command {
+    usage: "[options] <user>",
+    example: "  etcdctl limit user batch --requests 500 --write-bytes 1MiB --leases 1000 --watchers 1000",
+    long: "Limits a user on each member. A user is the authenticated name, or else the common name of the client's \
+           certificate. Limits that are not given stay, and the value none removes one.",
+    flags: &[&REQUESTS, &WRITE_BYTES, &LEASES, &WATCHERS],
+    run: Some(|invocation| Box::pin(set(invocation))),
+    ..Command::new("user", "Limits a user's rates, leases and watchers")
+};
+
+static LIST: Command = Command {
+    long: "Lists each limit with its highest use on any member, and its refusals on all members since their startup.",
+    run: Some(|invocation| Box::pin(list(invocation))),
+    ..Command::new("list", "Lists the limits, their use and their refusals")
+};
+
+static REMOVE: Command = Command {
+    usage: "<user|prefix> <name>",
+    example: "  etcdctl limit remove user batch",
+    run: Some(|invocation| Box::pin(remove(invocation))),
+    ..Command::new("remove", "Removes all limits of a user or a prefix")
+};
+
+fn is_size(kind: Kind) -> bool {
+    matches!(kind, Kind::Bytes | Kind::WriteBytes)
+}
+
+fn subject(scope: &str, argument: &[u8]) -> Result<String, Failure> {
+    match str::from_utf8(argument) {
+        Ok("") if scope == "user" => Err(bad_args("the user's name is empty")),
+        Ok(subject) => Ok(subject.to_owned()),
+        Err(_) => Err(bad_args(format!("the {scope} is not UTF-8"))),
+    }
+}
+
+fn parse_max(kind: Kind, text: &str) -> Result<u64, Failure> {
+    let (max, expected) = match is_size(kind) {
+        true => (text.parse::<ByteSize>().ok().map(|size| size.as_u64()), "a size such as 200MiB"),
+        false => (text.parse().ok(), "a whole number"),
+    };
+    max.ok_or_else(|| bad_args(format!("--{} must be {expected}, or {NONE}, but is {text:?}", kind.name())))
+}
+
+async fn set(invocation: &mut Invocation) -> Result<(), Failure> {
+    let Command { name: scope, flags, .. } = *invocation.command();
+    expect_args(invocation, 1, &format!("limit {scope} takes one {scope}"))?;
+    let subject = subject(scope, &invocation.matches.args[0])?;
+    let session = Session::begin_extension(invocation)?;
+    let mut success: Vec<RequestOp> = Vec::new();
+    let mut limits_bytes = false;
+    for kind in Kind::ALL {
+        let Some(flag) =
+            flags.iter().find(|flag| flag.name == kind.name() && invocation.matches.is_set(flag))
+        else {
+            continue;
+        };
+        match invocation.matches.text(flag).as_str() {
+            NONE => success.push(DeleteRangeRequest::key(kind.key(&subject)).into()),
+            text => {
+                success.push(PutRequest::new(kind.key(&subject), parse_max(kind, text)?.to_string()).into());
+                limits_bytes |= kind == Kind::Bytes;
+            }
+        }
+    }
+    if success.is_empty() {
+        let names: Vec<_> = flags.iter().map(|flag| format!("--{}", flag.name)).collect();
+        return Err(bad_args(format!("give at least one of {}", names.join(", "))));
+    }
+    let client = session.connect_briefly().await?;
+    client.txn(TxnRequest { success, ..TxnRequest::default() }).await.map_err(failed)?;
+    session.out.line("OK");
+    warn_of_gaps(&session, &client, limits_bytes).await;
+    Ok(())
+}
+
+/// Warns of members that may not enforce a new limit, and if a limit on bytes will only ever fill up.
+async fn warn_of_gaps(session: &Session, client: &Client, limits_bytes: bool) {
+    let reports = match Reports::read(session, client).await {
+        Ok(reports) => reports,
+        Err(_) => {
+            return errln!(
+                "Warning: no member has confirmed that it enforces limits; try etcdctl limit list"
+            );
+        }
+    };
+    for missing in &reports.missing {
+        errln!("Warning: {missing}");
+    }
+    let (flag, disabled) = NO_COMPACTION;
+    let retentions = || reports.members.iter().filter_map(|report| report.settings.get(flag));
+    if limits_bytes && retentions().all(|retention| retention == disabled) {
+        errln!(
+            "Warning: the limit includes the history, and no member compacts that. Unless a client does, start the \
+             members with --{flag}."
+        );
+    }
+}
+
+async fn remove(invocation: &mut Invocation) -> Result<(), Failure> {
+    let (scope, name) = match &invocation.matches.args[..] {
+        [scope, name] if scope == b"user" => ("user", name),
+        [scope, name] if scope == b"prefix" => ("prefix", name),
+        _ => return Err(bad_args("limit remove takes the word user or prefix, and then its name")),
+    };
+    let subject = subject(scope, name)?;
+    let kinds = Kind::ALL.into_iter().filter(|kind| kind.scope() == scope);
+    let success = kinds.map(|kind| DeleteRangeRequest::key(kind.key(&subject)).into()).collect();
+    let session = Session::begin_extension(invocation)?;
+    let client = session.connect_briefly().await?;
+    let response = client.txn(TxnRequest { success, ..TxnRequest::default() }).await.map_err(failed)?;
+    let removed = response.responses.iter().filter(|operation| {
+        matches!(&operation.response, Some(Response::ResponseDeleteRange(delete)) if delete.deleted > 0)
+    });
+    session.out.line(format_args!("Removed {}", counted(removed.count() as u64, "limit")));
+    Ok(())
+}
+
+async fn list(invocation: &mut Invocation) -> Result<(), Failure> {
+    expect_args(invocation, 0, "limit list takes no arguments")?;
+    let session = Session::begin_extension(invocation)?;
+    let reports = Reports::read(&session, &session.connect().await?).await?;
+    let mut merged = BTreeMap::new();
+    for one in reports.members.iter().flat_map(|report| &report.limits) {
+        let name = (one.limit.kind.scope(), &one.limit.subject, one.limit.kind);
+        let all = merged.entry(name).or_insert_with(|| LimitUse { refusals: 0, ..one.clone() });
+        all.used = all.used.max(one.used);
+        all.refusals += one.refusals;
+    }
+    let rows: Vec<LimitUse> = merged.into_values().collect();
+    show_rows(&session, ["scope", "name", "limit", "max", "used", "refusals"], &rows, |row| {
+        let kind = row.limit.kind;
+        let amount = |number: u64| {
+            let number = if is_size(kind) { ByteSize(number).to_string() } else { number.to_string() };
+            if kind.is_rate() { number + "/s" } else { number }
+        };
+        [
+            kind.scope().to_owned(),
+            one_line(row.limit.subject.as_bytes()),
+            kind.name().to_owned(),
+            amount(row.limit.max),
+            amount(row.used),
+            row.refusals.to_string(),
+        ]
+    })?;
+    let malformed: BTreeMap<_, _> = reports.members.iter().flat_map(|report| &report.malformed).collect();
+    for (key, reason) in malformed {
+        errln!("Warning: {} is ignored: {}", one_line(key.as_bytes()), one_line(reason.as_bytes()));
+    }
+    reports.require_all()
+}

@@ -1,0 +1,108 @@
+//! The commands for a shared cluster, and the members' reports that they show.
+
+mod client;
+mod limit;
+
+pub(super) use client::CLIENT;
+pub(super) use limit::LIMIT;
+
+use super::{bad_args, failed};
+use crate::{
+    args::Failure,
+    ctl::Session,
+    print::{Format, Table, one_line},
+};
+use futures::future::join_all;
+use oxetcd_api::etcdserverpb::MemberListRequest;
+use oxetcd_client::Client;
+pub(super) use oxetcd_diagnosis::clients::shown_user;
+use oxetcd_diagnosis::clients::fetch;
+use oxetcd_sharing::report::{self, Report};
+use serde::Serialize;
+use std::collections::BTreeMap;
+use unicode_width::UnicodeWidthStr as _;
+
+/// The reports of a cluster.
+pub(super) struct Reports {
+    /// At least one, in the order of the members' names.
+    pub(super) members: Vec<Report>,
+    /// A sentence for each member that has given none.
+    pub(super) missing: Vec<String>,
+}
+
+impl Reports {
+    /// Reads the reports of all members. Fails if there is none.
+    pub(super) async fn read(session: &Session, client: &Client) -> Result<Reports, Failure> {
+        // This call also renews an expired token.
+        let list = client.with_deadline(session.deadline()).member_list(MemberListRequest::default()).await;
+        let listed = list.map_err(failed)?.members;
+        let token = client.token();
+        // The given endpoints may reach a member whose advertised URLs do not.
+        let advertised = listed.iter().flat_map(|member| &member.client_ur_ls);
+        let urls: std::collections::BTreeSet<&String> =
+            session.endpoints().iter().chain(advertised).collect();
+        let fetches =
+            urls.into_iter().map(async |url| (url, fetch(session.config(), url, token.as_deref(), "", session.deadline()).await));
+        let fetched: BTreeMap<_, _> = join_all(fetches).await.into_iter().collect();
+        let mut reports = Reports { members: Vec::new(), missing: Vec::new() };
+        for member in listed.iter().filter(|member| !member.client_ur_ls.is_empty()) {
+            let id = format!("{:x}", member.id);
+            match fetched.values().flatten().find(|report| report.member_id == id) {
+                Some(report) => reports.members.push(report.clone()),
+                None => {
+                    let error = member.client_ur_ls.iter().find_map(|url| fetched[url].as_ref().err());
+                    let reason =
+                        error.map_or("its URLs lead to another member".to_owned(), ToString::to_string);
+                    reports
+                        .missing
+                        .push(format!("no report from {}: {reason}", one_line(member.name.as_bytes())));
+                }
+            }
+        }
+        reports.members.sort_by(|one, other| one.member.cmp(&other.member));
+        if reports.members.is_empty() {
+            reports.require_all()?;
+        }
+        Ok(reports)
+    }
+
+    /// Fails if a member is missing, so that a partial result does not pass for the whole.
+    pub(super) fn require_all(&self) -> Result<(), Failure> {
+        if self.missing.is_empty() { Ok(()) } else { Err(failed(self.missing.join("; "))) }
+    }
+}
+
+
+/// Prints `rows` in the session's format. `cells` gives a row's text for each column of `header`.
+pub(super) fn show_rows<T: Serialize, const N: usize>(
+    session: &Session,
+    header: [&'static str; N],
+    rows: &[T],
+    cells: impl Fn(&T) -> [String; N],
+) -> Result<(), Failure> {
+    match session.style.format {
+        Format::Json => session.out.line(serde_json::to_string(rows).map_err(failed)?),
+        Format::Table => {
+            let rows = rows.iter().map(|row| cells(row).into()).collect();
+            Table { header: header.into(), rows }.draw(&mut session.out.page(session.style));
+        }
+        Format::Simple => {
+            let lines: Vec<_> =
+                std::iter::once(header.map(str::to_uppercase)).chain(rows.iter().map(cells)).collect();
+            let widths: [usize; N] = std::array::from_fn(|column| {
+                lines.iter().map(|line| line[column].width()).max().unwrap_or(0)
+            });
+            for line in lines {
+                let padded = line
+                    .iter()
+                    .zip(widths)
+                    .map(|(cell, width)| cell.clone() + &" ".repeat(width - cell.width()));
+                session.out.line(padded.collect::<Vec<_>>().join("  ").trim_end());
+            }
+        }
+        Format::Fields | Format::Protobuf => {
+            return Err(bad_args("the output formats are simple, table and json"));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,145 @@
+//! Checks of a shared cluster: who causes a problem, whether limits are enforced, and whether members agree.
+
+use super::{
+    super::{
+        clients::shown_user,
+        evidence::MemberState,
+        report::{Finding, Report, Severity::Warning, shell_word},
+    },
+    Cluster,
+    space::QUOTA,
+};
+use oxetcd_gotext::words::human_bytes;
+use oxetcd_sharing::{Kind, report};
+use std::{cmp::Reverse, collections::BTreeMap};
+
+/// The most slow watchers that are named for each member.
+const NAMED_WATCHERS: usize = 5;
+const NEARLY_FULL: f64 = 0.9;
+
+pub(super) fn check(cluster: &Cluster, report: &mut Report) {
+    settings(cluster, report);
+    let reports = &cluster.evidence.clients;
+    for (key, reason) in reports.iter().flat_map(|report| &report.malformed) {
+        report
+            .finding(Warning, "malformed-limit", "Limits are ignored, because they are malformed.")
+            .evidence(format!("{key}: {reason}"))
+            .note("Set the limit again with etcdctl limit, or delete its key.");
+    }
+    let limits = || reports.iter().flat_map(|report| &report.limits);
+    for node in cluster.nodes.iter().filter(|node| node.is_official() && limits().next().is_some()) {
+        report
+            .finding(
+                Warning,
+                "limits-not-enforced",
+                "The cluster has limits, but members that run etcd enforce none.",
+            )
+            .evidence(format!("{} runs etcd", node.name()))
+            .note("Finish the migration, or keep limited clients away from these members.");
+    }
+    let sizes = reports.iter().take(1).flat_map(|report| &report.limits);
+    let sizes = sizes.filter(|one| matches!(one.limit.kind, Kind::Bytes | Kind::Keys) && one.limit.max > 0);
+    for one in sizes.filter(|one| one.used as f64 > one.limit.max as f64 * NEARLY_FULL) {
+        let limit = &one.limit;
+        report
+            .finding(
+                Warning,
+                "prefix-limit",
+                "A prefix has nearly reached its limit. Beyond it, its puts fail.",
+            )
+            .evidence(format!("{} has {} of {} {}", limit.subject, one.used, limit.max, limit.kind.name()))
+            .note("Delete keys and compact the history, or raise the limit. This shows all limits:")
+            .step(cluster.command("limit list"));
+    }
+}
+
+fn report_of<'a>(cluster: &Cluster<'a>, node: &MemberState) -> Option<&'a report::Report> {
+    cluster.evidence.clients.iter().find(|report| report.member_id == format!("{:x}", node.id))
+}
+
+fn settings(cluster: &Cluster, report: &mut Report) {
+    // For each flag and each of its values, the members that have it.
+    let mut flags: BTreeMap<&str, BTreeMap<String, Vec<String>>> = BTreeMap::new();
+    for node in &cluster.nodes {
+        let quota = node.value(QUOTA).map(|bytes| ("quota-backend-bytes", bytes.to_string()));
+        let others = report_of(cluster, node).into_iter().flat_map(|report| &report.settings);
+        for (flag, value) in others.map(|(flag, value)| (flag.as_str(), value.clone())).chain(quota) {
+            flags.entry(flag).or_default().entry(value).or_default().push(node.name());
+        }
+    }
+    for (flag, values) in flags.iter().filter(|(_, values)| values.len() > 1) {
+        let values: Vec<_> =
+            values.iter().map(|(value, members)| format!("{value} on {}", members.join(", "))).collect();
+        report
+            .finding(Warning, "unequal-settings", "Members have different settings.")
+            .evidence(format!("--{flag} is {}", values.join("; ")))
+            .note("The smallest quota stops the writes of the whole cluster. Other settings make the result depend on")
+            .note("the member or on the leader. Give all members the same values, and restart one at a time.");
+    }
+}
+
+/// Adds the clients of `node` whose watchers are furthest behind.
+pub(super) fn name_slow_watchers(cluster: &Cluster, node: &MemberState, finding: &mut Finding) {
+    let mut connections: Vec<_> =
+        report_of(cluster, node).iter().flat_map(|report| &report.connections).collect();
+    connections.sort_by_key(|connection| Reverse(connection.lag));
+    for connection in connections.iter().take(NAMED_WATCHERS) {
+        let Some(key) = &connection.lagging_key else { continue };
+        let user = shown_user(&connection.user);
+        finding.evidence(format!(
+            "{user} at {} watches {key}, and is {} revisions behind",
+            connection.address, connection.lag
+        ));
+    }
+}
+
+/// The prefix that takes the most space, and its bytes.
+fn largest_prefix<'a>(cluster: &Cluster<'a>) -> Option<&'a (String, u64)> {
+    cluster.evidence.clients.iter().find_map(|report| report.largest_prefix.as_ref())
+}
+
+/// The user who has written the most, and those bytes; `None` if anonymous clients have.
+fn heaviest_writer<'a>(cluster: &Cluster<'a>) -> Option<(&'a str, u64)> {
+    let mut written: BTreeMap<&str, u64> = BTreeMap::new();
+    for user in cluster.evidence.clients.iter().flat_map(|report| &report.users) {
+        *written.entry(&user.user).or_default() += user.written_bytes;
+    }
+    written.into_iter().max_by_key(|(_, bytes)| *bytes).filter(|(user, bytes)| !user.is_empty() && *bytes > 0)
+}
+
+/// Adds who has filled the quota, and the steps that precede a compaction.
+pub(super) fn name_consumers(cluster: &Cluster, finding: &mut Finding) {
+    if let Some((user, bytes)) = heaviest_writer(cluster) {
+        finding
+            .evidence(format!("user {user} has written the most since the members' startup: {}", human_bytes(bytes)))
+            .note("If that user still writes, it will fill the freed space again. Unless it is root, this suspends it:")
+            .note(cluster.command(format_args!("limit user --requests 0 -- {}", shell_word(user))));
+    }
+    if let Some((prefix, bytes)) = largest_prefix(cluster) {
+        finding
+            .evidence(format!(
+                "the largest prefix is {prefix}, with {} including its history",
+                human_bytes(*bytes)
+            ))
+            .note("If the keys of that prefix are not needed, delete them, and run doctor again:")
+            .note(cluster.command(format_args!("del --prefix -- {}", shell_word(prefix))));
+    }
+}
+
+/// Adds the commands that keep the same prefix and user from filling the quota again.
+pub(super) fn advise_limits(cluster: &Cluster, finding: &mut Finding) {
+    if let Some((prefix, bytes)) = largest_prefix(cluster) {
+        let half_mib = (bytes >> 21).max(1);
+        finding.note("So that it does not happen again, set limits. Adjust these values:").note(
+            cluster.command(format_args!("limit prefix --bytes {half_mib}MiB -- {}", shell_word(prefix))),
+        );
+    }
+    if let Some((user, _)) = heaviest_writer(cluster) {
+        finding.note(
+            cluster.command(format_args!(
+                "limit user --requests 500 --write-bytes 1MiB -- {}",
+                shell_word(user)
+            )),
+        );
+    }
+}

@@ -1,0 +1,65 @@
+//! Reads a member's report of its clients and limits, for doctor and for the commands that show it.
+
+use bytes::Bytes;
+use http::{Request, StatusCode};
+use oxetcd_client::{
+    Config,
+    internal::{Endpoint, http_exchange},
+};
+use oxetcd_gotext::words::one_line;
+use oxetcd_sharing::report::{self, Report};
+use tokio::time::Instant;
+
+/// Why a member has given no report.
+#[derive(Debug, thiserror::Error)]
+pub enum ReportError {
+    /// It cannot be reached.
+    #[error("{0}")]
+    Unreachable(#[from] std::io::Error),
+    /// It has not answered in time.
+    #[error("no response within --command-timeout")]
+    Timeout,
+    /// It lacks the route.
+    #[error("it runs etcd or an older oxetcd, which enforce no limits, or it serves HTTP on another port")]
+    Unsupported,
+    /// It has refused the request, with this message.
+    #[error("{0}")]
+    Refused(String),
+    /// Its answer is not a report.
+    #[error("the report is invalid: {0}")]
+    Invalid(#[from] serde_json::Error),
+    /// The token cannot be sent in a header.
+    #[error("the token is invalid: {0}")]
+    Token(#[from] http::Error),
+}
+
+/// Reads the report of the member at `url`.
+///
+/// # Errors
+/// When it has given none by `deadline`.
+pub async fn fetch(
+    config: &Config,
+    url: &str,
+    token: Option<&str>,
+    query: &str,
+    deadline: Instant,
+) -> Result<Report, ReportError> {
+    let mut request = Request::get(format!("{}?{query}", report::PATH));
+    if let Some(token) = token.filter(|_| !config.would_expose_credentials(url)) {
+        request = request.header("token", token);
+    }
+    let endpoint = Endpoint::parse(url);
+    let exchange = http_exchange(&endpoint, config.tls.as_ref(), request.body(Bytes::new())?);
+    let response =
+        tokio::time::timeout_at(deadline, exchange).await.map_err(|_| ReportError::Timeout)??;
+    match response.status() {
+        StatusCode::OK => Ok(serde_json::from_slice(response.body())?),
+        StatusCode::NOT_FOUND | StatusCode::UNSUPPORTED_MEDIA_TYPE => Err(ReportError::Unsupported),
+        _ => Err(ReportError::Refused(one_line(response.body().trim_ascii()))),
+    }
+}
+
+/// A user's name for a terminal.
+pub fn shown_user(name: &str) -> String {
+    if name.is_empty() { "(anonymous)".to_owned() } else { one_line(name.as_bytes()) }
+}

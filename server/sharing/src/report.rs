@@ -1,0 +1,98 @@
+//! What a member reports about its clients and limits, as JSON.
+//!
+//! Counters begin at the member's startup, or at the opening of their connection. An anonymous client has an
+//! empty user name.
+
+use crate::Limit;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// The route of the report on the client port. It needs the root role.
+pub const PATH: &str = "/clients";
+/// The query that adds [`Report::largest_prefix`], which costs a pass over the key index.
+pub const WITH_LARGEST_PREFIX: &str = "largest-prefix";
+/// The entry of [`Report::settings`] for automatic compaction, and its value if that is disabled.
+pub const NO_COMPACTION: (&str, &str) = ("auto-compaction-retention", "0");
+
+/// The report of one member.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Report {
+    /// The member's name.
+    pub member: String,
+    /// The member's id, in hexadecimal.
+    pub member_id: String,
+    /// The time since its startup.
+    pub uptime_ms: u64,
+    /// The open connections.
+    pub connections: Vec<Connection>,
+    /// The users that have made calls.
+    pub users: Vec<User>,
+    /// The limits in force.
+    pub limits: Vec<LimitUse>,
+    /// The keys that are ignored as limits, each with the reason.
+    pub malformed: BTreeMap<String, String>,
+    /// The prefix that takes the most space, and its bytes. It is present only if the quota is nearly used up.
+    pub largest_prefix: Option<(String, u64)>,
+    /// The settings that all members should share, by the names of their flags.
+    pub settings: BTreeMap<String, String>,
+}
+
+/// The calls of a connection or a user.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub struct Traffic {
+    /// Unary calls, and messages on streams.
+    pub requests: u64,
+    /// The calls and watchers that a limit, the quota or the access control has refused.
+    pub refusals: u64,
+    /// The bytes of the requests.
+    pub received_bytes: u64,
+    /// The bytes of the responses.
+    pub sent_bytes: u64,
+}
+
+/// An open connection.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Connection {
+    /// The user of its latest call that had one.
+    pub user: String,
+    /// The client's address, or `@` on a unix socket.
+    pub address: String,
+    /// Its calls.
+    #[serde(flatten)]
+    pub traffic: Traffic,
+    /// Its watchers.
+    pub watchers: u64,
+    /// How many revisions its slowest watcher is behind.
+    pub lag: u64,
+    /// The first key of that watcher's range, if it is behind.
+    pub lagging_key: Option<String>,
+}
+
+/// The use of a member by one user.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct User {
+    /// The user's name.
+    pub user: String,
+    /// Its calls.
+    #[serde(flatten)]
+    pub traffic: Traffic,
+    /// What its proposals may have added to the store, by the estimate of the quota.
+    pub written_bytes: u64,
+    /// The live leases that this member has granted to it. Those of anonymous clients are not counted.
+    pub leases: u64,
+    /// Its watchers.
+    pub watchers: u64,
+}
+
+/// A limit and its use.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LimitUse {
+    /// The limit.
+    #[serde(flatten)]
+    pub limit: Limit,
+    /// The current use, in the limit's unit.
+    pub used: u64,
+    /// The requests that it has refused.
+    pub refusals: u64,
+}
