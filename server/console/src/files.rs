@@ -13,6 +13,7 @@ pub(crate) const FILES: &[(&str, &str)] = embed![
     "access/view.js",
     "base.css",
     "cluster/actions.js",
+    "cluster/clients.js",
     "cluster/leases.js",
     "cluster/locks.js",
     "cluster/metrics.js",

@@ -26,6 +26,7 @@ const PAGES = [
   { name: "Cluster", load: async () => (await import("./cluster/view.js")).clusterView },
   { name: "Leases", load: async () => (await import("./cluster/leases.js")).leasesView },
   { name: "Users", load: async () => (await import("./access/view.js")).usersView },
+  { name: "Clients", load: async () => (await import("./cluster/clients.js")).clientsView },
 ];
 
 const links = PAGES.map(({ name }) => h("a", { href: `#${name.toLowerCase()}` }, name));
