@@ -41,12 +41,26 @@ pub(super) async fn measure(
     let channel = target.connect().await?;
     aged::prepare(&channel).await?;
     let token = call.prepare(&channel).await?.map(|token| token.parse()).transpose()?;
-    let mut polite = Polite { channel: channel.clone(), token, lease: 0 };
-    let grant = polite.request(LeaseGrantRequest::new(LEASE_TTL_S));
-    let granted = LeaseClient::new(channel.clone()).lease_grant(grant).await?.into_inner();
-    polite.lease = granted.id;
-
+    let polite = Polite::new(channel.clone(), token).await?;
     let url = target.first().url();
+    let sample =
+        measure_beside(target, &polite, seconds, async move |stop| flood(&url, call, in_flight, &stop).await)
+            .await?;
+
+    if polite.token.is_some() {
+        AuthClient::new(channel.clone()).auth_disable(polite.request(AuthDisableRequest {})).await?;
+    }
+    greedy::clean_up(&channel).await?;
+    Ok(sample)
+}
+
+/// Measures `polite` for `seconds`, while `flood` runs until its token is cancelled. `flood` returns its rate.
+pub(super) async fn measure_beside(
+    target: &Target,
+    polite: &Polite,
+    seconds: f64,
+    flood: impl AsyncFnOnce(CancellationToken) -> Result<Option<f64>> + Send + 'static,
+) -> Result<Sample> {
     let stop = CancellationToken::new();
     let stops_on_drop = stop.clone().drop_guard();
     let measure = async {
@@ -58,18 +72,17 @@ pub(super) async fn measure(
         drop(stops_on_drop);
         meter.stop(waits)
     };
-    let flood = at_idle_priority(async move || flood(&url, call, in_flight, &stop).await);
-    let (sample, greedy_rate) = tokio::join!(measure, flood);
+    let (sample, greedy_rate) = tokio::join!(measure, at_idle_priority(async move || flood(stop).await));
     let sample = Sample { greedy_rate: greedy_rate.context("the greedy client")?, ..sample? };
 
-    if polite.token.is_some() {
-        AuthClient::new(channel.clone()).auth_disable(polite.request(AuthDisableRequest {})).await?;
-    }
-    greedy::clean_up(&channel).await?;
-    let after = KvClient::new(channel).range(RangeRequest::key(greedy::POLITE_KEY)).await?.into_inner();
-    let first_term = granted.header.unwrap_or_default().raft_term;
+    let read = polite.request(RangeRequest::key(greedy::POLITE_KEY));
+    let after = KvClient::new(polite.channel.clone()).range(read).await?.into_inner();
     let last_term = after.header.unwrap_or_default().raft_term;
-    ensure!(first_term == last_term, "there was an election: term {first_term} became {last_term}");
+    ensure!(
+        polite.first_term == last_term,
+        "there was an election: term {} became {last_term}",
+        polite.first_term
+    );
     Ok(sample)
 }
 
@@ -97,14 +110,23 @@ async fn flood(
 }
 
 #[derive(Clone)]
-struct Polite {
+pub(super) struct Polite {
     channel: Channel,
     token: Option<AsciiMetadataValue>,
     lease: i64,
+    first_term: u64,
 }
 
 impl Polite {
-    fn request<T>(&self, message: T) -> Request<T> {
+    /// Grants the client's lease.
+    pub(super) async fn new(channel: Channel, token: Option<AsciiMetadataValue>) -> Result<Self> {
+        let polite = Polite { channel, token, lease: 0, first_term: 0 };
+        let grant = polite.request(LeaseGrantRequest::new(LEASE_TTL_S));
+        let granted = LeaseClient::new(polite.channel.clone()).lease_grant(grant).await?.into_inner();
+        Ok(Polite { lease: granted.id, first_term: granted.header.unwrap_or_default().raft_term, ..polite })
+    }
+
+    pub(super) fn request<T>(&self, message: T) -> Request<T> {
         let mut request = Request::new(message);
         if let Some(token) = &self.token {
             request.metadata_mut().insert("token", token.clone());

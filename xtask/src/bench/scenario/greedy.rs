@@ -51,7 +51,7 @@ const MANY_KEYS: usize = 100_000;
 const DELETED_KEYS: usize = 20_000;
 const LARGE_VALUES: usize = 20;
 const MIB: usize = 1 << 20;
-const PASSWORD: &str = "a password of usual length";
+pub(super) const PASSWORD: &str = "a password of usual length";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Call {
@@ -176,7 +176,7 @@ async fn fill(channel: &Channel, keys: usize, value_bytes: usize, lease: i64) ->
 }
 
 /// Returns a token of the user root.
-async fn enable_authentication(channel: &Channel) -> Result<String> {
+pub(super) async fn enable_authentication(channel: &Channel) -> Result<String> {
     let mut auth = AuthClient::new(channel.clone());
     // An earlier scenario may have created the role and the users.
     let _ = auth.role_add(AuthRoleAddRequest { name: "root".into() }).await;
@@ -190,7 +190,7 @@ async fn enable_authentication(channel: &Channel) -> Result<String> {
     Ok(log_in(channel, "root", PASSWORD).await?)
 }
 
-async fn log_in(channel: &Channel, name: &str, password: &str) -> Result<String, Status> {
+pub(super) async fn log_in(channel: &Channel, name: &str, password: &str) -> Result<String, Status> {
     let login = AuthenticateRequest { name: name.into(), password: password.into() };
     Ok(AuthClient::new(channel.clone()).authenticate(login).await?.into_inner().token)
 }

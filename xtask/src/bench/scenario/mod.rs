@@ -1,8 +1,9 @@
-//! The loads that `cargo xtask bench` can measure. Each is a row of a table in docs/performance.md.
+//! The loads that `cargo xtask bench` can measure. Most are rows of a table in docs/performance.md.
 
 mod aged;
 mod beside;
 mod greedy;
+mod tenant;
 
 use super::{
     data,
@@ -34,6 +35,8 @@ enum Work {
     ClosedLoop(Request, Load),
     /// A polite client runs beside a greedy one, which has this many calls in flight.
     Beside(greedy::Call, usize),
+    /// The same beside a tenant that has limits.
+    Tenant(tenant::Noise, usize),
 }
 
 #[derive(Clone, Copy)]
@@ -79,7 +82,13 @@ pub(super) fn beside_greedy() -> Vec<Scenario> {
 
 /// All scenarios, in the order in which they run by default.
 pub(super) fn all() -> Vec<Scenario> {
-    [vec![PUT_1, PUT_1000, TXN_8, GET, AGED_LIST, AGED_SORT, KUBE_UPDATE], beside_greedy()].concat()
+    let tenants = tenant::TENANT_LOADS.map(|(name, row, noise, in_flight)| Scenario {
+        name,
+        row,
+        work: Work::Tenant(noise, in_flight),
+    });
+    [vec![PUT_1, PUT_1000, TXN_8, GET, AGED_LIST, AGED_SORT, KUBE_UPDATE], beside_greedy(), tenants.into()]
+        .concat()
 }
 
 impl Scenario {
@@ -101,6 +110,9 @@ impl Scenario {
         match self.work {
             Work::Beside(call, in_flight) => {
                 runtime()?.block_on(beside::measure(target, call, in_flight, BESIDE_S * scale))
+            }
+            Work::Tenant(noise, in_flight) => {
+                runtime()?.block_on(tenant::measure(target, noise, in_flight, BESIDE_S * scale))
             }
             Work::ClosedLoop(request, load) => {
                 runtime()?.block_on(request.prepare(target))?;
