@@ -141,8 +141,11 @@ impl Dispatch {
                 call.sent(1, bytes);
             }
             let code = outcome.as_ref().map_or_else(Status::code, |_| Code::Ok);
+            // A delay by a limit is no slowness of the member, and must not fill its log.
+            let warn_after =
+                limits.warn_request.saturating_add(call.usage().map(CallUsage::delay).unwrap_or_default());
             let took = call.end(code);
-            Ended { path, request: message, response_bytes, remote, took }.log(limits.warn_request);
+            Ended { path, request: message, response_bytes, remote, took }.log(warn_after);
             match outcome {
                 Ok(reply) => memory.respond(reply),
                 Err(status) => {

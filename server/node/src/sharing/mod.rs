@@ -166,6 +166,7 @@ impl Sharing {
         let delay_ms = spent.map_err(|limit| self.refuse(Some(usage), limit))?;
         if delay_ms > 0 {
             self.metrics.limits.delay(kind.name());
+            usage.delay_ms.fetch_add(delay_ms, SeqCst);
             // Boxed to keep the future of every call small.
             Box::pin(tokio::time::sleep(Duration::from_millis(delay_ms))).await;
         }

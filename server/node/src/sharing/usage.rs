@@ -13,6 +13,7 @@ use std::{
         Arc, OnceLock,
         atomic::{AtomicU64, Ordering::Relaxed},
     },
+    time::Duration,
 };
 use tokio::sync::Notify;
 
@@ -38,12 +39,18 @@ pub struct CallUsage {
     /// Set when the call is admitted.
     tenant: OnceLock<Arc<Tenant>>,
     limit: OnceLock<Box<Limit>>,
+    pub(super) delay_ms: AtomicU64,
 }
 
 impl CallUsage {
     /// A call whose user is not known yet.
     pub fn new(connection: Option<Arc<ConnectionInfo>>) -> Arc<Self> {
-        Arc::new(CallUsage { connection, tenant: OnceLock::new(), limit: OnceLock::new() })
+        Arc::new(CallUsage {
+            connection,
+            tenant: OnceLock::new(),
+            limit: OnceLock::new(),
+            delay_ms: AtomicU64::new(0),
+        })
     }
 
     pub(super) fn tenant(&self) -> Option<&Arc<Tenant>> {
@@ -90,6 +97,11 @@ impl CallUsage {
 
     pub(super) fn note_limit(&self, limit: &Limit) {
         self.limit.get_or_init(|| Box::new(limit.clone()));
+    }
+
+    /// How long the user's rates have delayed the call.
+    pub fn delay(&self) -> Duration {
+        Duration::from_millis(self.delay_ms.load(Relaxed))
     }
 
     /// The first limit that has refused any part of the call.
