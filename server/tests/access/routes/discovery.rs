@@ -12,10 +12,11 @@ use crate::support::Server;
 use std::{collections::BTreeSet, path::Path};
 
 /// Source directories, and the paths below which their routers match strings.
-const SOURCES: [(&str, &[&str]); 7] = [
+const SOURCES: [(&str, &[&str]); 8] = [
     ("server/src/http", &["/", "/livez/", "/readyz/"]),
     ("server/src", &[]),
     ("server/node/src", &[]),
+    ("server/sharing/src", &[]),
     ("server/gateway/src", &["/v3/", "/v3beta/"]),
     ("server/v2http/src", &["/v2/", "/v2/auth/"]),
     ("consensus/peer/src", &[]),
