@@ -25,6 +25,7 @@ pub(crate) use write::{Writer, as_text, json_field};
 
 use bytes::Bytes;
 use oxetcd_api::LeaseId;
+use oxetcd_api::internal::limits::LIMITS_PREFIX;
 
 /// The `format` in the first line.
 const FORMAT: &str = "oxetcd-export";
@@ -34,9 +35,6 @@ const VERSION: u64 = 1;
 const SETTLE: &str = "say which are base64 with --base64=none, keys, values or both";
 /// The longest TTL that etcd grants.
 pub(crate) const MAX_TTL_S: i64 = 9_000_000_000;
-
-/// The keys that hold the cluster's limits.
-const LIMITS_PREFIX: &str = "/oxetcd/limits/";
 
 /// Whether `key` holds one of the cluster's limits, and `prefix` does not name the limits explicitly. Export,
 /// pruning and rollback leave such keys alone.

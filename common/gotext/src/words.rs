@@ -15,6 +15,17 @@ pub fn one_line(bytes: &[u8]) -> String {
     }
 }
 
+/// `bytes` as one word of a shell.
+pub fn shell_word(bytes: impl AsRef<[u8]>) -> String {
+    let bytes = bytes.as_ref();
+    let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"-_./:,@".contains(byte);
+    match str::from_utf8(bytes) {
+        Ok(text) if !text.is_empty() && bytes.iter().all(is_plain) => text.to_owned(),
+        Ok(text) if !text.contains(char::is_control) => format!("'{}'", text.replace('\'', r"'\''")),
+        _ => format!("$'{}'", bytes.escape_ascii()),
+    }
+}
+
 /// Whether `c` is a control character, or one that reorders text.
 pub fn needs_escape(c: char) -> bool {
     c.is_control()

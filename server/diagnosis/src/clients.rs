@@ -50,8 +50,7 @@ pub async fn fetch(
     }
     let endpoint = Endpoint::parse(url);
     let exchange = http_exchange(&endpoint, config.tls.as_ref(), request.body(Bytes::new())?);
-    let response =
-        tokio::time::timeout_at(deadline, exchange).await.map_err(|_| ReportError::Timeout)??;
+    let response = tokio::time::timeout_at(deadline, exchange).await.map_err(|_| ReportError::Timeout)??;
     match response.status() {
         StatusCode::OK => Ok(serde_json::from_slice(response.body())?),
         StatusCode::NOT_FOUND | StatusCode::UNSUPPORTED_MEDIA_TYPE => Err(ReportError::Unsupported),

@@ -18,8 +18,8 @@ use oxetcd_client::{
     Client, Config, Connecting, Credentials, Stream, TlsConnector, TlsOptions, internal::Endpoint,
 };
 use oxetcd_gotext::{duration::GoDuration, hint, url::Parts};
-use oxetcd_tls::{ClientTls, Expiry, Protocol, TlsError};
 use oxetcd_sharing::report::WITH_LARGEST_PREFIX;
+use oxetcd_tls::{ClientTls, Expiry, Protocol, TlsError};
 use std::{
     cell::RefCell,
     collections::HashMap,
@@ -225,7 +225,11 @@ impl Sampler<'_> {
     }
 
     /// The reports of this cluster's members, one for each.
-    async fn clients(&self, probes: &[Probe], cluster_id: Option<u64>) -> Vec<oxetcd_sharing::report::Report> {
+    async fn clients(
+        &self,
+        probes: &[Probe],
+        cluster_id: Option<u64>,
+    ) -> Vec<oxetcd_sharing::report::Report> {
         let is_ours = |metrics: &Metrics| metrics.info("oxetcd_engine_info", "engine").is_some();
         let urls: HashMap<_, _> = probes
             .iter()
@@ -236,7 +240,15 @@ impl Sampler<'_> {
             .collect();
         let fetch = async |url: &String| {
             let token = self.token_for(url);
-clients::fetch(&self.doctor.client, url, token.as_deref(), WITH_LARGEST_PREFIX, self.doctor.deadline()).await.ok()
+            clients::fetch(
+                &self.doctor.client,
+                url,
+                token.as_deref(),
+                WITH_LARGEST_PREFIX,
+                self.doctor.deadline(),
+            )
+            .await
+            .ok()
         };
         join_all(urls.into_values().map(fetch)).await.into_iter().flatten().collect()
     }

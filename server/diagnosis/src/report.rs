@@ -1,5 +1,6 @@
 //! Findings, and doctor's report of them as text and JSON.
 
+pub(super) use oxetcd_gotext::words::shell_word;
 use oxetcd_gotext::words::{counted, one_line};
 use serde::Serialize;
 use std::{fmt, ops::Deref};
@@ -158,11 +159,4 @@ impl fmt::Display for Report {
         }
         Ok(())
     }
-}
-
-/// `text` as one word of a shell.
-pub(super) fn shell_word(text: &str) -> String {
-    let is_plain =
-        !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || "-_./:,@".contains(c));
-    if is_plain { text.to_owned() } else { format!("'{}'", text.replace('\'', r"'\''")) }
 }

@@ -4,6 +4,7 @@ use crate::{
     args::{Flag, Matches, Value},
     ctl::global::{self, AUTH_JWT_TOKEN, PASSWORD, USER, WRITE_OUT},
 };
+use oxetcd_gotext::words::shell_word;
 
 /// The global flags that the user typed. Without them, a pasted command could reach another cluster.
 pub(crate) struct CommandLine(String);
@@ -15,13 +16,13 @@ impl CommandLine {
         let mut flags =
             words(matches, global::ALL.iter().copied().filter(|flag| !omitted.contains(&flag.name)));
         if let Some(user) = matches.text(&USER).split(':').next().filter(|user| !user.is_empty()) {
-            flags += &format!(" --user {}", word(user.as_bytes()));
+            flags += &format!(" --user {}", shell_word(user.as_bytes()));
         }
         CommandLine(flags)
     }
 
     pub(crate) fn rollback(&self, prefix: &[u8], revision: i64) -> String {
-        format!("etcdctl rollback {} --to-rev {revision}{}", word(prefix), self.0)
+        format!("etcdctl rollback {} --to-rev {revision}{}", shell_word(prefix), self.0)
     }
 
     /// An import of `path`, with those of `flags` that are set in `matches`.
@@ -31,7 +32,7 @@ impl CommandLine {
         matches: &Matches,
         flags: impl Iterator<Item = &'a Flag>,
     ) -> String {
-        format!("etcdctl import {}{}{}", word(path), words(matches, flags), self.0)
+        format!("etcdctl import {}{}{}", shell_word(path), words(matches, flags), self.0)
     }
 }
 
@@ -40,19 +41,9 @@ fn words<'a>(matches: &Matches, flags: impl Iterator<Item = &'a Flag>) -> String
     let spell = |flag: &Flag| match matches.value(flag) {
         Value::Bool(true) => format!(" --{}", flag.name),
         Value::Bool(false) => format!(" --{}=false", flag.name),
-        Value::Text(text) => format!(" --{} {}", flag.name, word(&text)),
-        Value::List(items) => format!(" --{} {}", flag.name, word(&items.join(&b','))),
+        Value::Text(text) => format!(" --{} {}", flag.name, shell_word(&text)),
+        Value::List(items) => format!(" --{} {}", flag.name, shell_word(&items.join(&b','))),
         number => format!(" --{} {number}", flag.name),
     };
     flags.filter(|flag| matches.is_set(flag)).map(spell).collect()
-}
-
-/// `bytes` as one word of a shell.
-fn word(bytes: &[u8]) -> String {
-    let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"-_./:,@".contains(byte);
-    match str::from_utf8(bytes) {
-        Ok(text) if !text.is_empty() && bytes.iter().all(is_plain) => text.to_owned(),
-        Ok(text) if !text.contains(char::is_control) => format!("'{}'", text.replace('\'', r"'\''")),
-        _ => format!("$'{}'", bytes.escape_ascii()),
-    }
 }

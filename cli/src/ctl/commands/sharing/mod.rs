@@ -15,8 +15,8 @@ use crate::{
 use futures::future::join_all;
 use oxetcd_api::etcdserverpb::MemberListRequest;
 use oxetcd_client::Client;
-pub(super) use oxetcd_diagnosis::clients::shown_user;
 use oxetcd_diagnosis::clients::fetch;
+pub(super) use oxetcd_diagnosis::clients::shown_user;
 use oxetcd_sharing::report::{self, Report};
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -41,8 +41,9 @@ impl Reports {
         let advertised = listed.iter().flat_map(|member| &member.client_ur_ls);
         let urls: std::collections::BTreeSet<&String> =
             session.endpoints().iter().chain(advertised).collect();
-        let fetches =
-            urls.into_iter().map(async |url| (url, fetch(session.config(), url, token.as_deref(), "", session.deadline()).await));
+        let fetches = urls.into_iter().map(async |url| {
+            (url, fetch(session.config(), url, token.as_deref(), "", session.deadline()).await)
+        });
         let fetched: BTreeMap<_, _> = join_all(fetches).await.into_iter().collect();
         let mut reports = Reports { members: Vec::new(), missing: Vec::new() };
         for member in listed.iter().filter(|member| !member.client_ur_ls.is_empty()) {
@@ -71,7 +72,6 @@ impl Reports {
         if self.missing.is_empty() { Ok(()) } else { Err(failed(self.missing.join("; "))) }
     }
 }
-
 
 /// Prints `rows` in the session's format. `cells` gives a row's text for each column of `header`.
 pub(super) fn show_rows<T: Serialize, const N: usize>(
