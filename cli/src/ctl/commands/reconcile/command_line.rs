@@ -42,7 +42,7 @@ fn words<'a>(matches: &Matches, flags: impl Iterator<Item = &'a Flag>) -> String
         Value::Bool(true) => format!(" --{}", flag.name),
         Value::Bool(false) => format!(" --{}=false", flag.name),
         Value::Text(text) => format!(" --{} {}", flag.name, shell_word(&text)),
-        Value::List(items) => format!(" --{} {}", flag.name, shell_word(&items.join(&b','))),
+        Value::List(items) => format!(" --{} {}", flag.name, shell_word(items.join(&b','))),
         number => format!(" --{} {number}", flag.name),
     };
     flags.filter(|flag| matches.is_set(flag)).map(spell).collect()

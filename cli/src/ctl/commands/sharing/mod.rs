@@ -17,7 +17,7 @@ use oxetcd_api::etcdserverpb::MemberListRequest;
 use oxetcd_client::Client;
 use oxetcd_diagnosis::clients::fetch;
 pub(super) use oxetcd_diagnosis::clients::shown_user;
-use oxetcd_sharing::report::{self, Report};
+use oxetcd_sharing::report::Report;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use unicode_width::UnicodeWidthStr as _;
