@@ -19,7 +19,7 @@ use crate::{
         verdict::ask_until,
     },
 };
-use futures::{StreamExt, future::join_all, stream};
+use futures::{future::join_all, stream};
 use oxetcd_api::{
     etcdserverpb::{self as pb, watch_request::RequestUnion},
     v3lockpb::LockRequest,
@@ -121,9 +121,9 @@ impl User {
 
     /// Opens a stream with one watcher. Returns it, and the reason if the watcher was refused.
     async fn watch(&self) -> (Streaming<pb::WatchResponse>, String) {
+        // The requests end, or dropping the responses would not end the stream.
         let create = RequestUnion::CreateRequest(pb::WatchCreateRequest::prefix("/quiet/"));
-        let requests =
-            stream::iter([pb::WatchRequest { request_union: Some(create) }]).chain(stream::pending());
+        let requests = stream::iter([pb::WatchRequest { request_union: Some(create) }]);
         let mut responses =
             WatchClient::new(self.channel.clone()).watch(self.request(requests)).await.unwrap().into_inner();
         let reason = responses.message().await.unwrap().unwrap().cancel_reason;
@@ -206,12 +206,11 @@ async fn a_prefix_limit_holds_over_a_compaction_a_new_leader_a_restart_and_a_res
         });
         join_all(refusals).await;
     };
-    let leader = cluster.leader().await;
-    let next = cluster.member(cluster.others(&[leader])[0]).url();
-    let status = ctl(&next, &format!("{ROOT} endpoint status -w json")).await;
-    let id =
-        serde_json::from_str::<Value>(&status).unwrap()[0]["Status"]["header"]["member_id"].as_u64().unwrap();
-    ctl(&cluster.member(leader).url(), &format!("{ROOT} move-leader {id:x}")).await;
+    let urls = cluster.running_urls().join(",");
+    let statuses = rows(&urls, "endpoint status").await;
+    let mut ids = statuses.iter().map(|row| &row["Status"]["header"]["member_id"]);
+    let follower = ids.find(|id| **id != statuses[0]["Status"]["leader"]).and_then(Value::as_u64).unwrap();
+    ctl(&urls, &format!("{ROOT} move-leader {follower:x}")).await;
     assert_full(&mut cluster).await;
 
     let file = tempfile::tempdir().unwrap();
@@ -343,7 +342,7 @@ async fn doctor_and_the_log_name_who_has_filled_the_quota() {
     let output = doctor.args(["--endpoints", &url, ROOT, "doctor", "--sample-time=1s"]).output().unwrap();
     let advice = String::from_utf8(output.stdout).unwrap();
     let steps =
-        ["limit user --requests 0 -- batch", "del --prefix -- /batch/", "compaction", "limit prefix --bytes"];
+        ["limit user --requests 0 -- batch", "del --prefix -- /batch/", "--physical", "limit prefix --bytes"];
     let places = steps.map(|step| advice.rfind(step));
     assert!(places[0].is_some() && places.is_sorted(), "{advice}");
 }
