@@ -102,7 +102,7 @@ fn leases(user: &str, leases: &Leases) -> Vec<Case> {
     // There are leases with keys of every user.
     let all = vec![from("own/"), one("x")];
     let mut cases = vec![
-        case(path("LeaseGrant"), &pb::LeaseGrantRequest { ttl: 3600, id: 0 }, vec![Need::User]),
+        case(path("LeaseGrant"), &pb::LeaseGrantRequest { ttl: 3600, id: 0 }, vec![Need::ExistingUser]),
         case(path("LeaseTimeToLive"), &ttl(leases.own, false), vec![Need::User]),
         case(path("LeaseTimeToLive"), &ttl(leases.other, false), vec![Need::User]),
         case(path("LeaseTimeToLive"), &ttl(leases.own, true), reads(&mine)),

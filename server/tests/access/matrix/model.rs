@@ -83,6 +83,8 @@ pub enum Need {
     Valid,
     /// A user, any.
     User,
+    /// A user who exists.
+    ExistingUser,
     Admin,
     /// Administrators, and the user of this name.
     AdminOr(String),
@@ -140,6 +142,7 @@ fn met(standing: &Standing, need: &Need) -> Result<(), &'static str> {
     };
     match need {
         Need::Valid | Need::User => Ok(()),
+        Need::ExistingUser => user.map(drop).ok_or(DENIED),
         Need::Admin => admin,
         Need::AdminOr(other) if other == name => Ok(()),
         Need::AdminOr(_) => admin,
