@@ -11,6 +11,7 @@ use oxetcd_client::{Namespace, Watch};
 use parking_lot::Mutex;
 use std::{
     collections::HashMap,
+    ops::Range,
     sync::{Arc, Weak, atomic::AtomicUsize},
 };
 use tokio::sync::Notify;
@@ -50,6 +51,8 @@ struct State {
     next: i64,
     /// The last revision whose events were dropped on arrival, for lack of memory.
     dropped: i64,
+    /// The backlog's positions of the last run of dropped updates, and the first revision in them.
+    gap: (Range<u64>, i64),
     /// The upstream watch has ended, so no watcher may join.
     ended: bool,
     /// The watchers that wait for the response to a progress request, by the address of their inbox.
@@ -119,6 +122,7 @@ impl Groups {
                 watchers: 0,
                 next: now + 1,
                 dropped: 0,
+                gap: (0..0, 0),
                 ended: false,
                 asking: HashMap::new(),
             }),
@@ -171,8 +175,14 @@ impl Group {
         state.ended |= update.error.is_some();
         let shared = state.watchers.saturating_sub(1) * update.response.events.len();
         self.metrics.events_coalescing.inc_by(shared as u64);
+        let position = state.backlog.end();
+        let first = first_revision(&update.response);
         if !state.backlog.push(update) {
             state.dropped = last;
+            if state.gap.0.is_empty() || state.gap.0.end != position {
+                state.gap = (position..position, first);
+            }
+            state.gap.0.end = position + 1;
         }
         drop(state);
         self.changed.notify_waiters();
@@ -206,9 +216,13 @@ impl Subscription {
         }
     }
 
-    /// Whether the group has dropped events of revision `next` or later for lack of memory.
-    pub(super) fn has_dropped(&self, next: i64) -> bool {
-        self.group.state.lock().dropped >= next
+    /// The revision to read again from, if the group has dropped events of revision `next` or later for lack of
+    /// memory. A watcher that has read everything before them skips the quiet revisions, which may be compacted.
+    pub(super) fn dropped_from(&self, next: i64) -> Option<i64> {
+        let state = self.group.state.lock();
+        let (positions, first) = &state.gap;
+        let from = if positions.contains(&self.cursor.position()) { next.max(*first) } else { next };
+        (state.dropped >= next).then_some(from)
     }
 
     /// Whether [`Subscription::next`] yields all events from revision `next` on. A lost cursor starts again
@@ -220,6 +234,11 @@ impl Subscription {
         }
         self.from <= next && !state.ended
     }
+}
+
+/// The revision of the first event; 0 if there is none.
+pub(super) fn first_revision(response: &WatchResponse) -> i64 {
+    response.events.first().and_then(|event| event.kv.as_ref()).map_or(0, |kv| kv.mod_revision)
 }
 
 /// The revision up to which a watcher has all events once it has this response; 0 if unknown.

@@ -3,7 +3,7 @@
 use super::{
     NO_WATCH_ID,
     backlog::Held,
-    group::{Groups, Key, Subscription, last_revision},
+    group::{Groups, Key, Subscription, first_revision, last_revision},
     progress::{Progress, Round},
     responses::Responses,
 };
@@ -218,6 +218,8 @@ impl Watcher {
                     let update = Held::new(watch.next().await?, &self.groups.held_bytes);
                     let next = source.next.max(last_revision(&update.response) + 1);
                     if turn.is_none() && next > source.next && update.is_excessive() {
+                        // The revisions before it had no events, and may be compacted.
+                        source.next = source.next.max(first_revision(&update.response));
                         drop(update);
                         turn = Some(self.reopen_in_turn(source).await);
                         continue;
@@ -234,7 +236,8 @@ impl Watcher {
             if let Some(update) = source.subscription.next().await.filter(applies) {
                 return Some(update);
             }
-            if source.subscription.has_dropped(source.next) {
+            if let Some(from) = source.subscription.dropped_from(source.next) {
+                source.next = from;
                 turn = Some(self.reopen_in_turn(source).await);
             } else {
                 source.dedicated = Some(self.open_dedicated(source.next));
