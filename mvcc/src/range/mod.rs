@@ -120,7 +120,18 @@ impl Store {
     /// # Errors
     /// As [`Store::range`].
     pub fn range_stream(&self, request: RangeRequest) -> Result<RangeReader> {
-        self.reader(&request, &Work::unlimited()).map(RangeReader::unpinned)
+        self.range_stream_with(&request, &Work::unlimited())
+    }
+
+    /// As [`Store::range_stream`], counted as `work`.
+    ///
+    /// # Errors
+    /// As [`Store::range`].
+    pub fn range_stream_with(&self, request: &RangeRequest, work: &Work<'_>) -> Result<RangeReader> {
+        let reader = self.reader(request, work)?;
+        // A sort is counted while it is pinned, so that a result in memory outlasts a compaction.
+        let reader = if needs_sort(request) && !work.is_spent() { reader.measured(work)? } else { reader };
+        Ok(reader.unpinned())
     }
 }
 

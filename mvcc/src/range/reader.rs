@@ -228,9 +228,17 @@ impl RangeReader {
         if self.has_returned_end {
             return Ok(None);
         }
-        let (shared, _pin) = self.hold()?;
+        let is_measured = self.remaining_len.is_some();
+        let (shared, _pin) = match self.selection {
+            // The records and totals are in memory, so no compaction can overtake them.
+            Selection::Encoded { .. } if is_measured => (self.shared.upgrade().ok_or(Error::Compacted)?, None),
+            _ => self.hold()?,
+        };
         let kvs = self.read(&shared, Part::of_records(keys_max, max_bytes), work)?;
         let end = self.selection.more().map(|more| {
+            if is_measured {
+                return self.totals;
+            }
             let count = count(&shared, &self.request, self.at, (!more).then_some(self.returned), work);
             PageEnd { count, more, ..self.totals }
         });

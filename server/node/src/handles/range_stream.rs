@@ -50,7 +50,7 @@ impl RangePages {
         span: Traced,
     ) -> Result<Self, Error> {
         let client = Client::new(caller.as_ref(), context.client);
-        let reader = short_or_long(reads, &client, request, Store::reader).await?.unpinned();
+        let reader = short_or_long(reads, &client, request, Store::range_stream_with).await?;
         let max_bytes =
             if needs_sort(request) { Self::SORTED_PAGE_BYTES } else { reads.limits().max_request_bytes };
         let position = Position { reader, keys: FIRST_PAGE_KEYS, max_bytes };
