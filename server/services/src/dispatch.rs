@@ -107,12 +107,13 @@ impl Dispatch {
         let body = request.into_body();
         boxed(async move {
             let limits = this.node.limits();
-            // This comes before the request is read, so that a delayed call holds no memory, and so that the
-            // call waits for memory as its user.
-            let paced = this.node.clients().admit(&context).await.map_err(status::of);
+            // The call waits for memory as its user.
+            this.node.clients().attribute(&context);
             let deadline = admitted.as_ref().ok().copied().flatten();
             let (message, mut outcome) = match memory.receive(body, limits.max_message_bytes()).await {
                 Ok(message) => {
+                    // No wait may precede the read: an unread request fills its window outside the budget.
+                    let paced = this.node.clients().admit(&context).await.map_err(status::of);
                     call.received(1, message.len());
                     call.observe_message(&message);
                     let is_exempt = paced.is_err() && limited::is_exempt(&this.node, path, &message);
@@ -132,6 +133,8 @@ impl Dispatch {
             let is_limited = refusal.is_some();
             if let Some(refusal) = refusal {
                 outcome = Err(refusal);
+                // The refusal may precede the check that names the user for the audit log.
+                let _ = Box::pin(this.node.users().identify(&context)).await;
             }
             if let Ok(encoded) = &outcome {
                 call.observe_response(&encoded.reply.first);
@@ -175,6 +178,8 @@ impl Dispatch {
             let context = context.with_retries(retries);
             let paced = this.node.clients().admit(&context).await.map_err(status::of);
             if paced.is_err() {
+                // Names the user for the audit log.
+                let _ = Box::pin(this.node.users().identify(&context)).await;
                 Box::pin(limited::delay_refusal(deadline_at)).await;
             }
             // These streams stay open until the client or the server ends them.

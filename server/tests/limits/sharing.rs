@@ -156,6 +156,10 @@ async fn a_denied_write_stays_out_of_the_log_and_raises_no_alarm() {
         AuthClient::new(batch.channel.clone()).role_grant_permission(batch.request(role)).await.unwrap_err(),
     ];
     assert_eq!(statuses.map(|status| status.code()), [Code::PermissionDenied; 5]);
+    let nested = pb::request_op::Request::RequestTxn(Default::default());
+    let keyless =
+        pb::TxnRequest { success: vec![pb::RequestOp { request: Some(nested) }], ..Default::default() };
+    assert_eq!(batch.kv().txn(keyless).await.unwrap_err().code(), Code::PermissionDenied);
     batch.put("/batch/1", 1).await.unwrap();
     assert!(cluster.member(0).metric(WAL_BYTES, "") < before + 50_000.0);
 

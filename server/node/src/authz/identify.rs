@@ -89,10 +89,15 @@ impl Authorizer {
         Ok(self.user_of(token).ok_or(AuthError::InvalidToken)?)
     }
 
-    /// As [`Authorizer::user_of`], but waits briefly for the token's login.
+    /// The user whose limits a call with `token` uses. A revoked JWT must not use up the rates of its user.
+    pub(crate) fn tenant_of(&self, token: &str) -> Option<Caller> {
+        self.user_of(token).filter(|caller| !self.logins.is_known_to_be_revoked(caller))
+    }
+
+    /// As [`Authorizer::tenant_of`], but waits briefly for the token's login.
     pub(crate) async fn user_of_recent(&self, token: &str, retries: Retries) -> Option<Caller> {
         self.await_login(token, retries, LOGIN_WAIT).await.ok()?;
-        self.user_of(token)
+        self.tenant_of(token)
     }
 
     /// Waits until this member has applied the login of a simple token.

@@ -2,7 +2,7 @@
 //!
 //! The state machine checks them again, and only its verdict lets a write take effect. Two rules exist only
 //! here, because members that run etcd apply the same entries without them: a user must exist to be granted a
-//! lease, and only root may change limits.
+//! lease or to propose a transaction, and only root may change limits.
 
 use super::{Authorizer, Context, permissions};
 use crate::Error;
@@ -49,7 +49,9 @@ fn check(
     }
     let permissions = permissions(machine, caller.cloned());
     machine.authorize(entry, &permissions)?;
-    if entry.lease_grant.is_some() && machine.auth().rights_revision(permissions.name()).is_none() {
+    // A transaction may name no key, and so need no permission.
+    let needs_user = entry.lease_grant.is_some() || entry.txn.is_some();
+    if needs_user && machine.auth().rights_revision(permissions.name()).is_none() {
         return Err(AuthError::PermissionDenied);
     }
     let changes = Change::all_of(entry);

@@ -27,10 +27,26 @@ pub struct Clients<'a> {
 }
 
 impl Clients<'_> {
+    /// Attributes a call to its user if that needs no wait. [`Clients::admit`] must follow.
+    pub fn attribute(self, context: &Context) {
+        let (Some(usage), Some(credentials)) = (&context.usage, &context.credentials) else { return };
+        match context.token().filter(|_| self.authorizer.machine().auth().is_enabled()) {
+            Some(token) => {
+                if let Some(caller) = self.authorizer.tenant_of(token) {
+                    self.sharing.identify(usage, Some(caller.name.as_str()));
+                }
+            }
+            None => self.sharing.identify(usage, credentials.common_name()),
+        }
+    }
+
     /// Attributes a call to its user, and waits until that user's rate of requests allows it. This authorizes
     /// nothing: a caller with an invalid token counts as one without a token, and is refused later.
     pub async fn admit(self, context: &Context) -> Result<(), Error> {
         let (Some(usage), Some(credentials)) = (&context.usage, &context.credentials) else { return Ok(()) };
+        if usage.is_attributed() {
+            return self.sharing.pace(usage, Kind::Requests, 1).await;
+        }
         let caller = match context.token().filter(|_| self.authorizer.machine().auth().is_enabled()) {
             Some(token) => self.authorizer.user_of_recent(token, context.retries).await,
             None => None,

@@ -110,6 +110,9 @@ pub(super) async fn write(
     {
         claim.settle();
     }
+    if let (Some(usage), Ok(Response::LeaseGrant(granted))) = (usage, &response) {
+        sharing.granted(usage, granted.id);
+    }
     if let (Some(seen), Ok(response)) = (context.seen(), &response) {
         seen.note_response(response);
     }

@@ -253,15 +253,24 @@ impl Sharing {
 
     /// Returns whether the lease now counts for the call's user.
     fn claim_lease(&self, usage: &CallUsage, id: LeaseId) -> Result<bool, Error> {
-        // The grant of an id that is in use will fail, and must not take over that lease.
-        let is_unused = |_: &&str| !self.database.machine().leases().lock().contains(id);
-        let Some(user) = usage.user().filter(is_unused) else { return Ok(false) };
+        let Some(user) = usage.user() else { return Ok(false) };
+        // The grant of an id that is in use must not take over that lease. It fails unless a revocation is
+        // applied first, so it needs room all the same.
+        let is_unused = !self.database.machine().leases().lock().contains(id);
         let is_limited = self.limited_user(usage).is_some();
         let mut ledger = self.ledger.lock();
         if is_limited {
             ledger.check_room(Kind::Leases, user).map_err(|limit| self.refuse(Some(usage), limit))?;
         }
-        Ok(ledger.add_lease(user, id))
+        Ok(is_unused && ledger.add_lease(user, id))
+    }
+
+    /// Counts a granted lease, which its claim has not counted if the id was in use then.
+    pub(crate) fn granted(&self, usage: &CallUsage, id: LeaseId) {
+        let is_new = usage.user().is_some_and(|user| self.ledger.lock().add_lease(user, id));
+        if is_new {
+            self.forget_lease_unless_live(id);
+        }
     }
 
     /// The most that `entry` can add to each prefix that has a limit.

@@ -57,6 +57,10 @@ impl CallUsage {
         self.tenant.get()
     }
 
+    pub(crate) fn is_attributed(&self) -> bool {
+        self.tenant().is_some()
+    }
+
     pub(super) fn user(&self) -> Option<&str> {
         self.tenant().map(|tenant| &*tenant.name).filter(|name| !name.is_empty())
     }
