@@ -36,6 +36,8 @@ pub(crate) enum FileProblem {
     BrokenLink,
     #[error("the link leads to a directory that contains it")]
     Loop,
+    #[error("a link leads out of the directory, or to a dot file; if you trust it, import a copy made with `cp -rL`")]
+    Outside,
     #[error("it is neither a regular file nor a directory")]
     Special,
     #[error("the file is larger than {0} bytes; for such values, raise --max-recv-bytes")]

@@ -166,6 +166,10 @@ fn a_directory_is_stored_byte_for_byte_without_its_dot_files() {
     refuses(b"name\r", &|path| fs::write(path, ""), 3, r#"name\r": the name cannot be a key"#);
     refuses(b"z", &|path| symlink("missing", path), 6, ".checkout/z: the link is broken");
     refuses(b"a/z", &|path| symlink("..", path), 3, "a/z: the link leads to a directory that contains it");
+    fs::write(store.server.dir.path().join("outside"), "secret").expect("a file");
+    for target in ["../outside", ".env", "a/.git"] {
+        refuses(b"z", &|path| symlink(target, path), 3, "a link leads out of the directory");
+    }
     refuses(b"z", &|path| UnixListener::bind(path).map(drop), 3, "z: it is neither a regular file");
     refuses(b"z", &|path| fs::write(path, vec![0; 2 << 20]), 1, "Error: key \"/d/z\": ");
 }

@@ -20,7 +20,7 @@ use crate::{
 };
 use jiff::{Span, Timestamp, tz::TimeZone};
 use oxetcd_api::{
-    etcdserverpb::{RangeRequest, WatchCreateRequest},
+    etcdserverpb::{RangeRequest, StatusRequest, WatchCreateRequest},
     mvccpb::{Event, KeyValue, event::EventType},
 };
 use oxetcd_client::{Client, Error};
@@ -28,6 +28,8 @@ use std::time::Duration;
 
 /// After this long without an event, the member is asked whether the watch has caught up.
 const QUIET_TIME: Duration = Duration::from_millis(50);
+/// The same for a server that answers before the watch has caught up. etcd sends old events every 100 ms.
+const LONG_QUIET_TIME: Duration = Duration::from_secs(2);
 
 static DIFF: Flag = Flag::switch("diff", "show how the values changed");
 static PREFIX: Flag = Flag::switch("prefix", "list the changes of all keys with this prefix");
@@ -80,7 +82,8 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
         prev_kv: shows_values,
         ..WatchCreateRequest::default()
     };
-    while let Some(compacted) = list_changes(&client, &watching, &request, end, &mut listing).await? {
+    let quiet = quiet_time(&client).await;
+    while let Some(compacted) = list_changes(&client, &watching, &request, end, quiet, &mut listing).await? {
         session.out.flush();
         errln!("The changes before revision {compacted} have been compacted.");
         if start_revision == 0 && listing.is_empty {
@@ -127,6 +130,18 @@ async fn first_revision_after(time: Timestamp, timeline: &mut Timeline<'_>) -> R
     Ok(first)
 }
 
+/// How long to wait for events before asking for progress. Older releases of etcd report progress ahead of
+/// the events, so with them only silence marks the end. A server that hides its version counts as new.
+async fn quiet_time(client: &Client) -> Duration {
+    let version = client.status(StatusRequest {}).await.map(|status| status.version).unwrap_or_default();
+    let numbers: Vec<u32> = version.split('.').map_while(|number| number.parse().ok()).collect();
+    if !matches!(numbers[..], [3, 0..=3, _] | [3, 4, 0..=30] | [3, 5, 0..=12]) {
+        return QUIET_TIME;
+    }
+    errln!("Warning: etcd {version} cannot tell where the history ends. If it is busy, changes may be missing.");
+    LONG_QUIET_TIME
+}
+
 /// Lists the changes that `request` watches, up to the revision `end`. If they are compacted, returns the
 /// oldest revision that is left.
 async fn list_changes(
@@ -134,6 +149,7 @@ async fn list_changes(
     watching: &Client,
     request: &WatchCreateRequest,
     end: i64,
+    quiet_time: Duration,
     listing: &mut Listing<'_>,
 ) -> Result<Option<i64>, Failure> {
     if request.start_revision > end {
@@ -142,7 +158,7 @@ async fn list_changes(
     let watcher = watching.watcher().with_backpressure();
     let mut watch = watcher.watch(request.clone());
     loop {
-        let Ok(update) = tokio::time::timeout(QUIET_TIME, watch.next()).await else {
+        let Ok(update) = tokio::time::timeout(quiet_time, watch.next()).await else {
             // A member may search a long history in silence. This read fails if the cluster is gone instead.
             current_revision(client, request.key.clone()).await?;
             watcher.request_progress();

@@ -109,7 +109,8 @@ async fn run(invocation: &mut Invocation) -> Result<bool, Failure> {
     session.read_credentials(matches, prompt)?;
 
     // An interrupted import has itself changed the prefix, so `--if-unchanged-since` would refuse to resume it.
-    let flags = IMPORT.flags.iter().copied().filter(|flag| flag.name != IF_UNCHANGED_SINCE.name);
+    let omitted = [&IF_UNCHANGED_SINCE, &DRY_RUN, &EXIT_CODE].map(|flag| flag.name);
+    let flags = IMPORT.flags.iter().copied().filter(|flag| !omitted.contains(&flag.name));
     let resume = run.command_line.import(&path, matches, flags);
     let policy = Policy { has_rounded_leases: contents.has_rounded_leases(), ..policy };
     let client = session.connect_for_batches().await?;

@@ -6,8 +6,17 @@ use crate::{
 };
 use oxetcd_gotext::words::shell_word;
 
-/// The global flags that the user typed. Without them, a pasted command could reach another cluster.
-pub(crate) struct CommandLine(String);
+/// The variables that select a cluster. They may have been set for this one command.
+const VARIABLES: [&str; 4] =
+    ["ETCDCTL_CONTEXT", "ETCDCTL_ENDPOINTS", "ETCDCTL_DISCOVERY_SRV", "ETCDCTL_DISCOVERY_SRV_NAME"];
+
+/// What a pasted command needs to reach the same cluster.
+pub(crate) struct CommandLine {
+    /// Those of [`VARIABLES`] that are set, each before a space.
+    variables: String,
+    /// The global flags that the user typed, each after a space.
+    flags: String,
+}
 
 impl CommandLine {
     /// Leaves out passwords and tokens.
@@ -18,11 +27,15 @@ impl CommandLine {
         if let Some(user) = matches.text(&USER).split(':').next().filter(|user| !user.is_empty()) {
             flags += &format!(" --user {}", shell_word(user.as_bytes()));
         }
-        CommandLine(flags)
+        let assignment = |name: &str| {
+            let value = std::env::var_os(name).filter(|value| !value.is_empty())?;
+            Some(format!("{name}={} ", shell_word(value.as_encoded_bytes())))
+        };
+        CommandLine { variables: VARIABLES.into_iter().filter_map(assignment).collect(), flags }
     }
 
     pub(crate) fn rollback(&self, prefix: &[u8], revision: i64) -> String {
-        format!("etcdctl rollback {} --to-rev {revision}{}", shell_word(prefix), self.0)
+        format!("{}etcdctl rollback {} --to-rev {revision}{}", self.variables, shell_word(prefix), self.flags)
     }
 
     /// An import of `path`, with those of `flags` that are set in `matches`.
@@ -32,7 +45,8 @@ impl CommandLine {
         matches: &Matches,
         flags: impl Iterator<Item = &'a Flag>,
     ) -> String {
-        format!("etcdctl import {}{}{}", shell_word(path), words(matches, flags), self.0)
+        let flags = words(matches, flags);
+        format!("{}etcdctl import {}{flags}{}", self.variables, shell_word(path), self.flags)
     }
 }
 

@@ -134,7 +134,9 @@ impl Run {
             remarks.extend((!is_atomic).then_some(too_large));
             if goal.prefix.is_some() && writes > 0 {
                 let revision = plan.revision;
-                remarks.push(format!("To apply it only to this state, use --if-unchanged-since {revision}"));
+                // `resume` names a revision, whereas a repeated "10m ago" would mean a later state.
+                let command = format!("{resume} --if-unchanged-since {revision}");
+                remarks.push(format!("To apply it only to this state: {command}"));
             }
         } else if writes > 0 {
             if !is_atomic {
