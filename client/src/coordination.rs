@@ -85,6 +85,12 @@ impl Kv for Client {
                 ErrorKind::Closed
             }
             _ if error.is_transient() => ErrorKind::OutcomeUnknown,
+            // An official member applies the write that exhausts its quota, and then reports this error.
+            (_, Some(Known::NoSpace)) => ErrorKind::OutcomeUnknown,
+            // The user is over a rate, so the call may succeed after a pause.
+            (Error::Rpc { code: Code::ResourceExhausted, message }, _) if message.ends_with(" per second") => {
+                ErrorKind::OutcomeUnknown
+            }
             (Error::Etcd { .. } | Error::WatchCanceled(_), _) => ErrorKind::Refused,
             _ if matches!(error.code(), Code::Unknown | Code::Internal | Code::Aborted) => {
                 ErrorKind::OutcomeUnknown

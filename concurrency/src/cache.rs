@@ -11,7 +11,11 @@ use oxetcd_api::{
     mvccpb::{Event, KeyValue, event::EventType},
 };
 use prost::Message;
-use std::{collections::BTreeMap, fmt, mem};
+use std::{
+    collections::BTreeMap,
+    fmt, mem,
+    sync::{Mutex, PoisonError},
+};
 
 const FIRST_PAGE_KEYS: i64 = 1000;
 /// After a page that is no longer than this, the next page has twice as many keys.
@@ -38,8 +42,9 @@ const SMALL_PAGE_BYTES: usize = 2 << 20;
 pub struct PrefixCache<K: Kv> {
     keys: BTreeMap<Bytes, KeyValue>,
     revision: i64,
-    /// A stream, so that a call of `next` that is dropped loses no progress.
-    updates: BoxStream<'static, Result<Update, K::Error>>,
+    /// A stream, so that a call of `next` that is dropped loses no progress. The mutex is never locked: it
+    /// only makes the cache `Sync`.
+    updates: Mutex<BoxStream<'static, Result<Update, K::Error>>>,
 }
 
 enum Update {
@@ -63,7 +68,7 @@ impl<K: Kv> PrefixCache<K> {
         let source =
             Source { kv, prefix: Bytes::copy_from_slice(prefix), serializable, watch: None, failures: 0 };
         let updates = stream::unfold(source, |mut source| async move { Some((source.next().await, source)) });
-        PrefixCache { keys: BTreeMap::new(), revision: 0, updates: updates.boxed() }
+        PrefixCache { keys: BTreeMap::new(), revision: 0, updates: Mutex::new(updates.boxed()) }
     }
 
     /// Waits for the next update, applies it, and returns its changes, each with its `prev_kv`. Cancel-safe.
@@ -76,7 +81,8 @@ impl<K: Kv> PrefixCache<K> {
     /// Any error of the store except a compaction. The copy stays as it was. The next call first waits for a
     /// backoff, so it is safe to call it in a loop.
     pub async fn next(&mut self) -> Result<Vec<Event>, K::Error> {
-        let (mut events, revision) = match self.updates.next().await.expect("the stream is endless")? {
+        let updates = self.updates.get_mut().unwrap_or_else(PoisonError::into_inner);
+        let (mut events, revision) = match updates.next().await.expect("the stream is endless")? {
             Update::Listed { kvs, revision } => (self.difference(kvs, revision), revision),
             Update::Changed(events) => {
                 let revision = events.last().map_or(self.revision, Event::revision);

@@ -80,7 +80,8 @@ impl<K: Kv> Election<K> {
     /// Resigns; does nothing if this session does not lead. Takes effect even if the future is dropped.
     ///
     /// # Errors
-    /// Any error of the store. The delete is then retried in the background, and the call may be repeated.
+    /// Any error of the store. The call may be repeated. The delete is also retried in the background, unless
+    /// the leadership was resumed in a detached session.
     pub async fn resign(&mut self) -> Result<(), Error<K::Error>> {
         let Some(leader) = &self.leading else { return Ok(()) };
         let header = self.session.release(&leader.key, leader.rev).await?;

@@ -4,12 +4,12 @@
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum ErrorKind {
-    /// The store is unavailable, and the same call may succeed after a pause. A write may have been applied,
-    /// or may still be, so its retry needs a comparison.
+    /// The store is unavailable, busy or full, and the same call may succeed later. A write may have been
+    /// applied, or may still be, so its retry needs a comparison.
     OutcomeUnknown,
     /// The store has refused the request, and changed nothing. The request is invalid, too large or not
-    /// permitted, or the store is full, so a retry does not help. The exception to "changed nothing" is a
-    /// write whose response exceeds a client's own size limit.
+    /// permitted, so a retry does not help. The exception to "changed nothing" is a write whose response
+    /// exceeds a client's own size limit.
     Refused,
     /// The requested revision has been compacted. Read again at the current revision.
     Compacted,

@@ -98,6 +98,10 @@ impl<K: Kv> QueueKey<K> {
                 // The caller may be gone.
                 let _ = sender.take().map(|sender| sender.send(deleted));
                 let Some(failure) = failure else { break };
+                // A detached session's retry deletes only the revision that it knows, and here it knows none.
+                if queue_key.is_detached() && at.modified == 0 {
+                    break;
+                }
                 if !queue_key.pause_before_retry(failure, attempt).await || !queue_key.is_unwanted(at.created)
                 {
                     break;
@@ -222,14 +226,16 @@ impl<K: Kv> QueueKey<K> {
         self.kv.spawn(work.boxed());
     }
 
-    /// Deletes the key in the background, if it exists and no local call wants it.
+    /// Deletes the key in the background, if it exists and no local call wants it. Every failed claim starts
+    /// such a task, so it gives up if the store keeps refusing it.
     pub(crate) fn spawn_cleanup(&self) {
         let queue_key = self.clone();
-        self.kv.spawn(async move { _ = queue_key.clean_up().await }.boxed());
+        self.kv.spawn(async move { _ = queue_key.clean_up(MIN_ATTEMPTS).await }.boxed());
     }
 
-    /// Retries [`QueueKey::delete_unwanted`]. Returns `None` if it has given up.
-    async fn clean_up(&self) -> Option<i64> {
+    /// Retries [`QueueKey::delete_unwanted`]. Returns `None` if it has given up, which it also does at a
+    /// refusal after `max_attempts` attempts.
+    async fn clean_up(&self, max_attempts: u32) -> Option<i64> {
         let mut failures = 0;
         loop {
             let failure = match self.delete_unwanted().await {
@@ -237,7 +243,8 @@ impl<K: Kv> QueueKey<K> {
                 Err(error) => self.kv.error_kind(&error),
             };
             failures += 1;
-            if !self.pause_before_retry(failure, failures).await {
+            let is_hopeless = failure == ErrorKind::Refused && failures >= max_attempts;
+            if is_hopeless || !self.pause_before_retry(failure, failures).await {
                 return None;
             }
         }
@@ -258,7 +265,7 @@ impl<K: Kv> QueueKey<K> {
     /// Deletes the key each time it is put while no local call wants it. Returns only if it has given up.
     async fn clean_up_on_put(&self) {
         let mut failures = 0;
-        'cleanup: while let Some(revision) = self.clean_up().await {
+        'cleanup: while let Some(revision) = self.clean_up(u32::MAX).await {
             let request = WatchCreateRequest {
                 key: self.key.clone(),
                 start_revision: revision + 1,

@@ -32,6 +32,12 @@ async fn etcd_keeps_the_contract_and_classifies_its_errors() {
     etcd.compact(2).await.expect("history");
     assert_eq!(etcd.get_at("a", 1).await.map_err(kind), Err(ErrorKind::Compacted));
     assert_eq!(kind(Error::DeadlineExceeded), ErrorKind::OutcomeUnknown);
+    for message in [
+        "etcdserver: mvcc: database space exceeded",
+        "etcdserver: limit exceeded: user \"batch\" has requests=500 per second",
+    ] {
+        assert_eq!(kind(tonic::Status::resource_exhausted(message).into()), ErrorKind::OutcomeUnknown);
+    }
     let expired = etcd.client().with_deadline(Instant::now());
     assert_eq!(expired.error_kind(&Error::DeadlineExceeded), ErrorKind::Closed);
 }
@@ -124,4 +130,11 @@ async fn a_read_is_not_woken_for_each_new_watch() {
     }));
     soon(reads.count()).await;
     assert!(polls.get() < 20 * COUNT, "{} polls", polls.get());
+}
+
+#[test]
+fn caches_and_followers_can_be_shared() {
+    fn assert_shareable<T: Send + Sync>() {}
+    assert_shareable::<PrefixCache<Etcd>>();
+    assert_shareable::<oxetcd_client::naming::Follower>();
 }
