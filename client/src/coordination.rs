@@ -72,7 +72,10 @@ impl Kv for Client {
     }
 
     fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
-        self.inner.runtime.sleep(duration).boxed()
+        let client = self.clone();
+        let mut sleep = Box::pin(self.inner.runtime.sleep(duration).map(Ok));
+        // A timer of a runtime that has shut down would panic. The next call reports the shutdown.
+        async move { _ = client.inner.runtime.within(sleep.as_mut()).await }.boxed()
     }
 
     fn error_kind(&self, error: &Error) -> ErrorKind {
@@ -88,7 +91,9 @@ impl Kv for Client {
             // An official member applies the write that exhausts its quota, and then reports this error.
             (_, Some(Known::NoSpace)) => ErrorKind::OutcomeUnknown,
             // The user is over a rate, so the call may succeed after a pause.
-            (Error::Rpc { code: Code::ResourceExhausted, message }, _) if message.ends_with(" per second") => {
+            (Error::Rpc { code: Code::ResourceExhausted, message }, _)
+                if message.ends_with(" per second") =>
+            {
                 ErrorKind::OutcomeUnknown
             }
             (Error::Etcd { .. } | Error::WatchCanceled(_), _) => ErrorKind::Refused,

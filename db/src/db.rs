@@ -18,7 +18,7 @@ use std::{fmt, path::Path, sync::Arc};
 
 /// An open database. Clones are handles to the same one.
 ///
-/// [`Db::close`], or dropping the last clone and the last [`DbKv`], closes the engine, and ends its watches
+/// [`Db::close`], or dropping the last clone, closes the engine, and ends its watches
 /// and sessions. Any call can fail with [`Error::Storage`], and a read or write with an empty key fails with
 /// [`Error::Invalid`].
 ///
@@ -292,7 +292,7 @@ impl Db {
 
     /// A handle for [`concurrency`](crate::concurrency), and for asynchronous writes and watches.
     pub fn kv(&self) -> DbKv {
-        DbKv(self.0.clone())
+        DbKv::new(&self.0)
     }
 
     /// Closes the database and releases the engine, even if there are other clones: their calls fail with

@@ -2,7 +2,8 @@
 
 use crate::{
     Error, Result,
-    running::Running,
+    running::{KvOwner, Running},
+    shared::Shared,
     wait::block_on,
     watch,
     writer::{Write, check_txn},
@@ -25,8 +26,8 @@ use std::{fmt, sync::Arc, thread};
 /// reads the engine on the polling thread. A write that was polled once may commit even if its future is
 /// dropped, as by a timeout. Each session and each sleep has a thread.
 ///
-/// Like a clone of the `Db`, it keeps the database open. After [`Db::close`](crate::Db::close), calls fail
-/// with [`Error::Closed`].
+/// The database closes with its last [`Db`](crate::Db), and calls then fail with [`Error::Closed`]. But if that `Db`
+/// is dropped before any such handle is used, as in `Db::open(..)?.kv()`, the handles keep the database open.
 ///
 /// ```
 /// use oxetcd_db::concurrency::{Error, Mutex, Session};
@@ -40,21 +41,39 @@ use std::{fmt, sync::Arc, thread};
 /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
 /// ```
 #[derive(Clone)]
-pub struct DbKv(pub(crate) Arc<Running>);
+pub struct DbKv {
+    shared: Arc<Shared>,
+    owner: Arc<KvOwner>,
+}
 
 impl DbKv {
+    pub(crate) fn new(running: &Arc<Running>) -> Self {
+        let mut known = running.kv_owner.lock();
+        let owner = known.upgrade().unwrap_or_else(|| Arc::new(KvOwner::new(Some(running.clone()))));
+        *known = Arc::downgrade(&owner);
+        DbKv { shared: running.shared.clone(), owner }
+    }
+
+    /// The database, for a call. If a `Db` still exists, the database is left to it from now on.
+    fn shared(&self) -> &Arc<Shared> {
+        let released = self.owner.lock().take_if(|running| Arc::strong_count(running) > 1);
+        // Outside the lock, because this closes the database if the last `Db` was dropped meanwhile.
+        drop(released);
+        &self.shared
+    }
+
     fn write<T: Send + 'static>(
         &self,
         change: impl FnOnce(&mut Write<'_>) -> Result<T> + Send + 'static,
     ) -> BoxFuture<'static, Result<T>> {
-        let running = self.0.clone();
-        async move { running.shared.queue.submit(change).await }.boxed()
+        let kv = self.clone();
+        async move { kv.shared().queue.submit(change).await }.boxed()
     }
 }
 
 impl fmt::Debug for DbKv {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("DbKv").field("revision", &self.0.shared.revision()).finish_non_exhaustive()
+        f.debug_struct("DbKv").field("revision", &self.shared.revision()).finish_non_exhaustive()
     }
 }
 
@@ -62,8 +81,8 @@ impl Kv for DbKv {
     type Error = Error;
 
     fn range(&self, request: RangeRequest) -> BoxFuture<'static, Result<RangeResponse>> {
-        let running = self.0.clone();
-        async move { running.shared.committed.range(&request) }.boxed()
+        let kv = self.clone();
+        async move { kv.shared().committed.range(&request) }.boxed()
     }
 
     fn txn(&self, request: TxnRequest) -> BoxFuture<'static, Result<TxnResponse>> {
@@ -74,7 +93,7 @@ impl Kv for DbKv {
     }
 
     fn watch(&self, request: WatchCreateRequest) -> BoxStream<'static, Result<WatchResponse>> {
-        watch::responses(&self.0.shared, &request).unwrap_or_else(|error| stream::iter([Err(error)]).boxed())
+        watch::responses(self.shared(), &request).unwrap_or_else(|error| stream::iter([Err(error)]).boxed())
     }
 
     fn spawn(&self, work: BoxFuture<'static, ()>) {
@@ -97,9 +116,9 @@ impl Leases for DbKv {
     }
 
     fn keep_alive(&self, lease: LeaseId) -> BoxStream<'static, Renewal> {
-        let Ok(first) = self.0.shared.deadlines.renew(lease) else { return stream::empty().boxed() };
-        let later = self.0.shared.deadlines.keep_alive(lease);
-        stream::iter([first]).chain(later).take_until(self.0.shared.committed.stopped()).boxed()
+        let Ok(first) = self.shared().deadlines.renew(lease) else { return stream::empty().boxed() };
+        let later = self.shared().deadlines.keep_alive(lease);
+        stream::iter([first]).chain(later).take_until(self.shared().committed.stopped()).boxed()
     }
 
     fn revoke(&self, lease: LeaseId) -> BoxFuture<'static, Result<()>> {

@@ -36,7 +36,9 @@ pub(crate) enum FileProblem {
     BrokenLink,
     #[error("the link leads to a directory that contains it")]
     Loop,
-    #[error("a link leads out of the directory, or to a dot file; if you trust it, import a copy made with `cp -rL`")]
+    #[error(
+        "a link leads out of the directory, or to a dot file; if you trust it, import a copy made with `cp -rL`"
+    )]
     Outside,
     #[error("it is neither a regular file nor a directory")]
     Special,

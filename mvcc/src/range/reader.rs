@@ -231,7 +231,9 @@ impl RangeReader {
         let is_measured = self.remaining_len.is_some();
         let (shared, _pin) = match self.selection {
             // The records and totals are in memory, so no compaction can overtake them.
-            Selection::Encoded { .. } if is_measured => (self.shared.upgrade().ok_or(Error::Compacted)?, None),
+            Selection::Encoded { .. } if is_measured => {
+                (self.shared.upgrade().ok_or(Error::Compacted)?, None)
+            }
             _ => self.hold()?,
         };
         let kvs = self.read(&shared, Part::of_records(keys_max, max_bytes), work)?;

@@ -138,7 +138,9 @@ async fn quiet_time(client: &Client) -> Duration {
     if !matches!(numbers[..], [3, 0..=3, _] | [3, 4, 0..=30] | [3, 5, 0..=12]) {
         return QUIET_TIME;
     }
-    errln!("Warning: etcd {version} cannot tell where the history ends. If it is busy, changes may be missing.");
+    errln!(
+        "Warning: etcd {version} cannot tell where the history ends. If it is busy, changes may be missing."
+    );
     LONG_QUIET_TIME
 }
 
