@@ -71,19 +71,6 @@ pub struct Config {
 }
 
 impl Config {
-    /// Whether there are credentials, the endpoints use TLS, and `url`, which a member advertises, lacks it.
-    #[doc(hidden)]
-    pub fn would_expose_credentials(&self, url: &str) -> bool {
-        let kept = || {
-            crate::transport::Endpoint::keep_encryption(
-                &self.endpoints,
-                vec![url.to_owned()],
-                self.tls.is_some(),
-            )
-        };
-        self.credentials.is_some() && !self.endpoints.iter().any(|given| given == url) && kept().is_empty()
-    }
-
     /// The default settings for a cluster with these endpoints.
     pub fn new<E: Into<String>>(endpoints: impl IntoIterator<Item = E>) -> Self {
         Config {

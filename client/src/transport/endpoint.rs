@@ -95,6 +95,15 @@ impl Endpoint {
     }
 }
 
+impl crate::config::Config {
+    /// Whether there are credentials, the endpoints use TLS, and `url`, which a member advertises, lacks it.
+    #[doc(hidden)]
+    pub fn would_expose_credentials(&self, url: &str) -> bool {
+        let kept = || Endpoint::keep_encryption(&self.endpoints, vec![url.to_owned()], self.tls.is_some());
+        self.credentials.is_some() && !self.endpoints.iter().any(|given| given == url) && kept().is_empty()
+    }
+}
+
 /// Strips what certificates omit: the trailing dot of an absolute name, and the zone of an IPv6 address.
 fn server_name(address: &str) -> String {
     if let Some((ip, rest)) = address.split_once('%')

@@ -1,6 +1,6 @@
 //! The samples read from each URL, grouped by member.
 
-use super::{metrics::Metrics, release::Release, survey::Survey, views::View};
+use super::{metrics::Metrics, release::Release, views::View};
 use oxetcd_api::etcdserverpb::{Member, StatusResponse};
 use oxetcd_client::{
     Code,
@@ -145,6 +145,33 @@ impl Probe {
         let address = format!("{}: ", Parts::split(&self.url).host);
         format!("{}: {}", self.url, problem.strip_prefix(&address).unwrap_or(&problem))
     }
+}
+
+/// One member's hash of its keys.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Hash {
+    /// The compacted revision and the hashed one. Only hashes of the same span can be compared.
+    pub(super) span: (i64, i64),
+    pub(super) value: u32,
+    /// Whether the hash was cached by a compaction. Such a hash does not cover later revisions.
+    pub(super) is_kept: bool,
+}
+
+/// What one member serves over HTTP.
+#[derive(Clone, Copy)]
+pub(super) struct Pages {
+    /// `None` while it is not decided.
+    pub(super) cluster_version: Option<Release>,
+    pub(super) serves_v2: bool,
+}
+
+/// What is read only before a migration. The lists are in the order of the nodes.
+pub(super) struct Survey {
+    /// Empty for a sole voter.
+    pub(super) hashes: Vec<Reading<Hash>>,
+    pub(super) pages: Vec<Option<Pages>>,
+    /// Whether authentication is enabled.
+    pub(super) is_auth_enabled: Reading<bool>,
 }
 
 /// The input of all checks.

@@ -6,7 +6,7 @@
 //! metrics show that it exists.
 
 use super::{
-    evidence::{MemberState, ReadError, Reading, until},
+    evidence::{Hash, MemberState, ReadError, Reading, until},
     metrics::Metrics,
 };
 use oxetcd_api::etcdserverpb::{HashKvRequest, MemberListRequest};
@@ -28,16 +28,6 @@ const HASH_TIMEOUT_MIN: Duration = Duration::from_secs(300);
 /// A concurrent compaction makes hashes incomparable, so a round with differing hashes is repeated.
 const HASH_ROUNDS: usize = 3;
 const HASH_PAUSE: Duration = Duration::from_secs(1);
-
-/// One member's hash of its keys.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Hash {
-    /// The compacted revision and the hashed one. Only hashes of the same span can be compared.
-    pub(super) span: (i64, i64),
-    pub(super) value: u32,
-    /// Whether the hash was cached by a compaction. Such a hash does not cover later revisions.
-    pub(super) is_kept: bool,
-}
 
 /// When official members may scan their stores.
 #[derive(Clone, Copy, Debug)]

@@ -2,8 +2,8 @@
 //! does this, because it puts load on the members.
 
 use super::{
-    evidence::{MemberState, ReadError, Reading, until},
-    hashes::{self, Hash, Scans},
+    evidence::{MemberState, Pages, ReadError, Reading, Survey, until},
+    hashes::{self, Scans},
     release::Release,
 };
 use futures::future::join_all;
@@ -11,23 +11,6 @@ use oxetcd_api::etcdserverpb::AuthStatusRequest;
 use oxetcd_client::{Client, Code, Config};
 use std::time::Duration;
 use tokio::time::Instant;
-
-/// What one member serves over HTTP.
-#[derive(Clone, Copy)]
-pub(super) struct Pages {
-    /// `None` while it is not decided.
-    pub(super) cluster_version: Option<Release>,
-    pub(super) serves_v2: bool,
-}
-
-/// The readings. The lists are in the order of the nodes.
-pub(super) struct Survey {
-    /// Empty for a sole voter.
-    pub(super) hashes: Vec<Reading<Hash>>,
-    pub(super) pages: Vec<Option<Pages>>,
-    /// Whether authentication is enabled.
-    pub(super) is_auth_enabled: Reading<bool>,
-}
 
 /// Surveys `nodes`, with the client settings that `config` gives for a URL. `limit` is the command timeout.
 pub(super) async fn read(

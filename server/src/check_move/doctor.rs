@@ -30,18 +30,22 @@ pub(super) async fn examine(endpoints: &[String], options: &Options, report: &mu
     };
     for Finding { severity, check, summary, evidence, remedy } in findings.iter() {
         report.needs_repair |= *severity == Severity::Critical || OUTAGES.contains(check);
-        let severity = match severity {
-            Severity::Critical if !REFUSALS.contains(check) => Severity::Warning,
-            // k3s and RKE2 serve metrics only on loopback. Leaders, alarms and releases are known from the
-            // status.
-            Severity::Unknown if *check == "metrics" => Severity::Ok,
-            other => *other,
-        };
+        let severity = rate(*severity, check);
         let finding = report.findings.add(severity, check, summary);
         finding.evidence.extend_from_slice(evidence);
         if severity != Severity::Ok {
             finding.remedy.extend_from_slice(remedy);
         }
+    }
+}
+
+/// What a finding of doctor means for a migration.
+fn rate(severity: Severity, check: &str) -> Severity {
+    match severity {
+        Severity::Critical if !REFUSALS.contains(&check) => Severity::Warning,
+        // k3s and RKE2 serve metrics only on loopback. Leaders, alarms and releases are known from the status.
+        Severity::Unknown if check == "metrics" => Severity::Ok,
+        other => other,
     }
 }
 
@@ -64,4 +68,26 @@ async fn diagnose(
         flags: options.connection_flags(),
     };
     doctor.examine().await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Severity::*, rate};
+
+    #[test]
+    fn only_unread_metrics_are_harmless_and_only_two_checks_refuse() {
+        for (severity, check, expected) in [
+            (Ok, "fine", Ok),
+            (Unknown, "metrics", Ok),
+            (Unknown, "hashes", Unknown),
+            (Unknown, "member-list", Unknown),
+            (Unknown, "status", Unknown),
+            (Warning, "member-down", Warning),
+            (Critical, "alarm", Warning),
+            (Critical, "move-refused", Critical),
+            (Critical, "hash-mismatch", Critical),
+        ] {
+            assert_eq!(rate(severity, check), expected, "{check}");
+        }
+    }
 }

@@ -2,13 +2,12 @@
 
 use super::{
     super::{
-        evidence::{MemberState, ReadError, Sample},
+        evidence::{MemberState, ReadError, Sample, Survey},
         release::Release,
         report::{
             Report,
             Severity::{self, Critical, Unknown, Warning},
         },
-        survey::Survey,
     },
     Cluster, permissions,
 };

@@ -1,11 +1,7 @@
 //! Tests the checks that depend on releases of etcd, of which real members can show only a few.
 
 use super::{
-    super::{
-        evidence::{Probe, ReadError, Sample},
-        hashes::Hash,
-        survey::{Pages, Survey},
-    },
+    super::evidence::{Hash, Pages, Probe, ReadError, Sample, Survey},
     tests::{HEALTHY, names, sample},
     *,
 };

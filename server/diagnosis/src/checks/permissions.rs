@@ -5,9 +5,9 @@
 
 use super::{
     super::{
+        evidence::Survey,
         release::Release,
         report::{Report, Severity},
-        survey::Survey,
     },
     Cluster,
 };
