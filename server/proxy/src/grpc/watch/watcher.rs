@@ -129,6 +129,8 @@ pub(super) struct Source {
     dedicated: Option<Box<Watch>>,
     /// The first revision whose events it has not been sent.
     next: i64,
+    /// Whether its catch-up has ended with a progress notification, which the group need not repeat.
+    is_notified: bool,
 }
 
 impl Watcher {
@@ -164,7 +166,10 @@ impl Watcher {
                 }
             };
             header.revision = header.revision.min((start - 1).max(1));
-            return Ok((header, Source { subscription, dedicated: Some(dedicated), next: start }));
+            return Ok((
+                header,
+                Source { subscription, dedicated: Some(dedicated), next: start, is_notified: false },
+            ));
         }
         // Joins before the reads, so that a busy group does not pass the watcher's first revision meanwhile.
         let joined = self.groups.join_existing(&key);
@@ -182,7 +187,7 @@ impl Watcher {
         let mut subscription = joined.unwrap_or_else(|| self.groups.join(key, &self.keys, now));
         // From `now`, as a group's watch is.
         let dedicated = (!subscription.covers(next)).then(|| self.open_dedicated(now));
-        Ok((header, Source { subscription, dedicated, next }))
+        Ok((header, Source { subscription, dedicated, next, is_notified: false }))
     }
 
     /// Opens a dedicated upstream watch. It has no filters and asks for progress notifications, because every
@@ -224,6 +229,7 @@ impl Watcher {
                         turn = Some(self.reopen_in_turn(source).await);
                         continue;
                     }
+                    source.is_notified = is_notification(&update);
                     return Some(update);
                 }
                 source.dedicated = None;
@@ -234,6 +240,12 @@ impl Watcher {
             // needs.
             let applies = |update: &Arc<Held>| !(1..=source.next).contains(&update.response.compact_revision);
             if let Some(update) = source.subscription.next().await.filter(applies) {
+                if is_notification(&update)
+                    && std::mem::take(&mut source.is_notified)
+                    && last_revision(&update.response) < source.next
+                {
+                    continue;
+                }
                 return Some(update);
             }
             if let Some(from) = source.subscription.dropped_from(source.next) {
@@ -366,6 +378,11 @@ impl Watcher {
         }
         self.sink.send(response).await;
     }
+}
+
+/// Whether `update` is a watch's own progress notification, and not the response to a request.
+fn is_notification(update: &Held) -> bool {
+    update.is_progress() && update.response.watch_id != NO_WATCH_ID
 }
 
 /// The cancel reason as a member words it. Clients compare it literally, for example to log in again.
