@@ -51,6 +51,8 @@ pub(crate) enum FileProblem {
 /// What is wrong with a line.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Problem {
+    #[error("the export has only the prefix {}, so --prune would delete keys that it never covered", quote(.0))]
+    NarrowExport(Bytes),
     #[error("{}", describe(.0))]
     Json(serde_json::Error),
     #[error(

@@ -22,6 +22,8 @@ use std::{
 pub(super) struct Prefixes {
     pub(super) source: Option<Bytes>,
     pub(super) destination: Option<Bytes>,
+    /// Whether the keys that the source lacks are deleted.
+    pub(super) prunes: bool,
 }
 
 impl Prefixes {
@@ -30,6 +32,9 @@ impl Prefixes {
         let Some(prefix) = self.source.as_ref().or(exported) else {
             return if self.destination.is_some() { Err(Problem::UnknownPrefix) } else { Ok(Some(key)) };
         };
+        if let Some(exported) = exported.filter(|exported| self.prunes && !prefix.starts_with(exported)) {
+            return Err(Problem::NarrowExport(exported.clone()));
+        }
         match (key.strip_prefix(&prefix[..]), &self.destination) {
             (None, _) if self.source.is_some() => Ok(None),
             (_, None) => Ok(Some(key)),

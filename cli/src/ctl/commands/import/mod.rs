@@ -81,7 +81,8 @@ async fn run(invocation: &mut Invocation) -> Result<bool, Failure> {
     let matches = &invocation.matches;
     let policy = policy(matches)?;
     let given = |flag| matches.is_set(flag).then(|| matches.bytes(flag).into());
-    let prefixes = Prefixes { source: given(&PREFIX), destination: given(&DEST_PREFIX) };
+    let prefixes =
+        Prefixes { source: given(&PREFIX), destination: given(&DEST_PREFIX), prunes: matches.bool(&PRUNE) };
     let prefix = prefixes.destination.clone().or(prefixes.source.clone());
     let is_directory = input::is_directory(&path);
     let prune = matches.bool(&PRUNE).then_some(if is_directory { Prune::ExceptDotFiles } else { Prune::All });
@@ -112,7 +113,10 @@ async fn run(invocation: &mut Invocation) -> Result<bool, Failure> {
     let omitted = [&IF_UNCHANGED_SINCE, &DRY_RUN, &EXIT_CODE].map(|flag| flag.name);
     let flags = IMPORT.flags.iter().copied().filter(|flag| !omitted.contains(&flag.name));
     let resume = run.command_line.import(&path, matches, flags);
-    let policy = Policy { has_rounded_leases: contents.has_rounded_leases(), ..policy };
+    // Files have no leases, so for a directory the flag can only mean those in the cluster.
+    let leases =
+        if is_directory && policy.leases == Leases::Skip { Leases::SkipEither } else { policy.leases };
+    let policy = Policy { leases, has_rounded_leases: contents.has_rounded_leases(), ..policy };
     let client = session.connect_for_batches().await?;
     run.reconcile(&session, &client, Goal { source, policy, prefix, prune }, &resume).await
 }

@@ -121,6 +121,8 @@ impl Run {
             .map_err(|error| error.into_failure(NOTHING_CHANGED))?;
         let writes = plan.summary.writes();
         let pruned = goal.prefix.as_ref().filter(|_| goal.prune.is_some() && writes > 0);
+        // A rollback skips the keys that had a lease, so it would not restore them.
+        let pruned = pruned.filter(|_| plan.summary.made_permanent == 0);
         let undo = pruned.map(|prefix| self.command_line.rollback(prefix, plan.revision));
         let undo = undo.map(|command| format!("To undo it: {command}"));
         let ways_out = [format!("To resume it: {resume}")].into_iter().chain(undo.clone());

@@ -20,7 +20,7 @@ const PREVIEW_BYTES: usize = 80;
 pub(super) struct Summary {
     actions: HashMap<Action, u64>,
     leased: u64,
-    made_permanent: u64,
+    pub(super) made_permanent: u64,
 }
 
 impl Summary {
