@@ -125,7 +125,9 @@ impl Run {
         let pruned = pruned.filter(|_| plan.summary.made_permanent == 0);
         let undo = pruned.map(|prefix| self.command_line.rollback(prefix, plan.revision));
         let undo = undo.map(|command| format!("To undo it: {command}"));
-        let ways_out = [format!("To resume it: {resume}")].into_iter().chain(undo.clone());
+        // The guard cannot tell this run's writes from others', so the rest must be reviewed again.
+        let review = if self.unchanged_since.is_some() { " --dry-run" } else { "" };
+        let ways_out = [format!("To resume it: {resume}{review}")].into_iter().chain(undo.clone());
         let ways_out = ways_out.collect::<Vec<_>>().join("\n");
         let too_large = format!(
             "The plan changes {}, which is too much for one transaction. Other clients can see it partly applied.",
