@@ -109,6 +109,18 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Autopilot on {{ $labels.instance }} cannot act; its log says which command ends the wait."
+      - alert: OxetcdLimitRefusesRequests
+        expr: increase(oxetcd_limit_refused_total[5m]) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "A limit on {{ $labels.kind }} keeps refusing requests at {{ $labels.instance }}; run etcdctl limit list."
+      - alert: OxetcdPrefixNearlyFull
+        expr: oxetcd_limit_highest_use_ratio{kind=~"bytes|keys"} > 0.9
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "A prefix uses {{ $value | humanizePercentage }} of its limit on {{ $labels.kind }}; run etcdctl limit list."
       - alert: OxetcdFewFilesLeft
         expr: process_open_fds / process_max_fds > 0.8
         for: 10m
