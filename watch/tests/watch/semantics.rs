@@ -393,7 +393,7 @@ fn a_catch_up_without_events_ends_with_a_notification() {
     let current = world.put("other", "");
     for (key, progress_notify, expected) in [("quiet", true, 1), ("quiet", false, 0), ("busy", true, 1)] {
         let client = world.client();
-        client.create(&WatchCreateRequest { progress_notify, ..request((key, ""), start) });
+        client.stream.create_watcher(&WatchCreateRequest { progress_notify, ..request((key, ""), start) });
         world.settle();
         let revisions: Vec<_> =
             client.read().iter().map(|response| response.header.unwrap().revision).collect();
