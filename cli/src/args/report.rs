@@ -139,8 +139,8 @@ const OWNERS: [(&str, &str); 3] = [
     ("etcdutl", "archive convert hashkv migrate migrate-v2 recover"),
     (
         "etcdctl",
-        "alarm auth check cluster-health compaction del doctor downgrade elect endpoint get history import lease \
-         lock ls make-mirror member move-leader options put role rollback top txn user watch",
+        "alarm auth check client cluster-health compaction del doctor downgrade elect endpoint get history import lease \
+         limit lock ls make-mirror member move-leader options put role rollback top txn user watch",
     ),
 ];
 

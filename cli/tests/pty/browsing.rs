@@ -98,7 +98,7 @@ fn ls_counts_across_pages_without_reading_large_folders() {
     let keys =
         sizes.iter().flat_map(|(directory, size)| (0..*size).map(move |at| format!("{directory}{at:0100}")));
     store.file(keys.map(|key| line(key, "")).collect::<String>());
-    store.ok("import f");
+    store.ok_in_parts("import f");
     let sent = || {
         let metrics = oxetcd_testkit::http::http_get(store.server.endpoint(), "/metrics").1;
         oxetcd_testkit::Scrape::parse(&metrics)
