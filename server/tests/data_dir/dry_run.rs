@@ -201,7 +201,8 @@ fn trace_under_writes(program: &Path) {
 
     let trace = fs::read_to_string(site.path("trace")).unwrap();
     let scratch = site.path("scratch").display().to_string();
-    assert!(trace.contains("members/wal0/") && trace.contains("\"doctor\""), "{trace}");
+    assert!(trace.contains("members/wal0/") && !trace.contains("etcdctl"), "{trace}");
+    assert!(kinds(&report, "cluster").is_empty(), "doctor has examined the cluster: {report}");
     assert_eq!(trace.matches("hush").count(), 1, "only our own command line has the password");
     for line in trace.lines().filter(|line| !only_reads(line)) {
         let is_own =
