@@ -10,7 +10,7 @@ eventually etcdctl --endpoints 127.0.1.1:2379 put from compose
 for m in 2 3; do eventually has from compose --endpoints 127.0.1.$m:2379; done
 
 follow docs/cluster.md "Create a certificate authority"
-follow docs/security.md "Create certificates"
+for name in server peer; do issue $name $name subjectAltName=IP:127.0.0.1,DNS:localhost; done
 sed 's|NODE_IP|127.0.0.2|g; s|/etc/kubernetes/pki/etcd/||; s|/var/lib/etcd|pod|' \
     "$CHECKOUT/packaging/kubeadm-etcd.yaml" >pod.yaml
 etcd $(grep -o -e '--.*' pod.yaml) 2>pod.log &
