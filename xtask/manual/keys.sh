@@ -12,6 +12,8 @@ for server in "$NEW" "$OLD"; do
     follow docs/keys.md "Kubernetes objects" | grep -x '  name: web'
     follow docs/keys.md "Export and import"
     has /staging/app/db/port 5432
+    follow docs/keys.md "Files changed with jq"
+    has /copy/db/port 5432
     etcdctl snapshot save backup.db
     etcdctl del --prefix /app/db/
     follow docs/keys.md "Undo a deletion"

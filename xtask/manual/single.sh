@@ -1,8 +1,10 @@
-# The pages that need one member with default settings.
-needs curl openssl
+# The pages that need only one member.
+needs curl jq openssl
 exits 1 etcdctl get a --dial-timeout 100ms --command-timeout 200ms
 exits 1 etcdctl endpoint health --dial-timeout 100ms --command-timeout 200ms
-etcd 2>etcd.log &
+# The metrics port has the address that it has in docs/cluster.md.
+ip address add 192.0.2.1/32 dev lo
+etcd --listen-metrics-urls http://192.0.2.1:2381 2>etcd.log &
 server=$!
 eventually etcdctl endpoint health
 
@@ -17,31 +19,57 @@ exits 4 etcdctl get a -w table
 exits 5 etcdctl snapshot save missing/backup.db
 exits 128 etcdctl get
 
-etcdctl put /old/a 1
-follow docs/operations.md Quota
-etcdctl get /old/a --rev $((revision - 1)) 2>&1 | grep "has been compacted"
 etcdctl put /registry/pods/a 1
-follow docs/operations.md "Usage by prefix" >printed
+follow docs/monitoring.md "Usage by prefix" >printed
 grep pods printed
+follow docs/monitoring.md "Health checks" >printed
+grep -F '[+]linearizable_read ok' printed
+follow docs/troubleshooting.md Doctor >printed
+grep '^OK' printed
 
-follow docs/operations.md Compaction
-etcdctl get /old/a --rev $((revision - 1)) 2>&1 | grep "has been compacted"
-
-follow docs/http.md "Call the API with curl" >printed
+etcdctl put /app/a 1
+follow docs/applications.md "How do I list all keys, count them, or delete all keys?" >printed
+grep -x /registry/pods/a printed
+grep -x '"Count" : 1' printed
+for expected in 1 2; do
+    follow docs/applications.md "How do I do a compare-and-swap (CAS) or an atomic increment?"
+    has /counter $expected
+done
+follow docs/applications.md "How do I try a lock, or lock with a timeout, from a shell?" >printed
+grep -x working printed
+exits 75 etcdctl lock /locks/report -- etcdctl lock --wait 0 /locks/report -- true
+follow docs/applications.md "The HTTP API" >printed
 grep '"value":"YmFy"' printed
 has foo ""
-follow docs/http.md "Health checks" >printed
-grep -F '[+]linearizable_read ok' printed
-follow docs/v2.md "The v2 API"
-follow docs/v2.md "Copy the keys to v3"
-has /foo two
+
+etcdctl user add root:secret
+etcdctl user grant-role root root
+etcdctl user add alice:first
+etcdctl auth enable
+exits 1 etcdctl get greeting
+follow docs/applications.md "Log in" >printed
+grep '"revision"' printed
+etcdctl --user alice:first user passwd alice --interactive=false <<<second 2>&1 | grep "permission denied"
 
 kill $server
 wait $server || true
-follow docs/security.md "With JWTs" 2>>etcd.log
-eventually etcdctl endpoint health
-follow docs/security.md "With passwords"
-exits 1 etcdctl get greeting
-follow docs/http.md "Log in" >printed
-grep '"revision"' printed
-[[ $token == *.*.* ]]
+follow docs/troubleshooting.md "The root password is lost" 1
+{
+    echo "data-dir: $PWD/default.etcd"
+    echo "advertise-client-urls: http://localhost:2379"
+    grep -A1 '^listen-client-urls:' "$CHECKOUT/docs/troubleshooting.md"
+} >rescue.yml
+etcd --config-file rescue.yml 2>rescue.log &
+server=$!
+eventually grep -q 'ready to serve client requests' rescue.log
+# The command prompts for the password, and this script has no terminal.
+$(commands docs/troubleshooting.md "The root password is lost" 2) --interactive=false <<<found
+kill $server
+wait $server || true
+etcd 2>>etcd.log &
+eventually has /counter 2 --user root:found
+
+cp rescue.crt root.crt
+cp rescue.key root.key
+$(commands docs/keys.md "With client certificates") -passout pass:secret
+test -s root.p12
