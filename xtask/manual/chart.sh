@@ -5,8 +5,8 @@ chart=$CHECKOUT/packaging/helm
 render() { helm template etcd "$chart" "$@"; }
 
 follow docs/cluster.md "Create a certificate authority"
-follow docs/security.md "Create certificates"
 for secret in peer server; do
+    issue $secret etcd "subjectAltName=DNS:*.etcd-peers.default.svc.cluster.local"
     mkdir -p etc/etcd/$secret
     cp $secret.crt etc/etcd/$secret/tls.crt
     cp $secret.key etc/etcd/$secret/tls.key

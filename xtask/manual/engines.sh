@@ -1,18 +1,25 @@
-# docs/engines.md: three members change their engine, and change it back.
-OLD=$NEW
-follow docs/moving.md "A cluster to practise on"
-all_use() { for m in 1 2 3; do curl -s 127.0.0.$m:2379/metrics | grep "^oxetcd_engine_info{engine=\"$1\"}"; done; }
-all_use bolt
+# docs/engines.md: the members of the production cluster change their engine, and change it back, beside a client that writes.
+. "$CHECKOUT/xtask/manual/rolling.sh"
 
-follow docs/engines.md "A running cluster"
-all_use lmdb
-etcdctl put swapped yes
+uses() { curl -s --noproxy '*' "http://192.0.2.$1:2381/metrics" | grep "^oxetcd_engine_info{engine=\"$2\"}"; }
+convert_to() {
+    for n in 1 2 3; do
+        on $n docs/engines.md "Changing the engine" 1
+        on $n docs/engines.md "Changing the engine" 2
+        follow docs/engines.md "Changing the engine" 3
+        uses $n "$1"
+    done
+}
 
-sed -i 's/^engine=lmdb/engine=bolt/' typed.sh
-. ./typed.sh
-all_use bolt
-for m in 1 2 3; do
-    ETCDCTL_ENDPOINTS=127.0.0.$m:2379
-    has greeting hello
-    has swapped yes
-done
+start_production_cluster
+for n in 1 2 3; do uses $n bolt; done
+start_writer "$NEW"
+convert_to lmdb
+eventually etcdctl put swapped yes
+
+# The reader changes the recipe's first line.
+eval "printed_$(declare -f commands)"
+commands() { printed_commands "$@" | sed 's/^engine=lmdb/engine=bolt/'; }
+convert_to bolt
+all_have swapped yes
+check_writes

@@ -1,37 +1,49 @@
-# docs/moving.md: three official members migrate and roll back, beside a client that writes.
-all_run() { for m in 1 2 3; do [ "/proc/${pid[$m]}/exe" -ef "$1/etcd" ]; done; }
-write() {
-    set +x
-    local n=0
-    until [ -e enough ]; do
-        n=$((n + 1))
-        if "$OLD/etcdctl" put load/$n value; then echo load/$n >>acknowledged; fi
-        sleep 0.05
-    done
+# docs/moving.md: a production cluster of official members migrates and rolls back by the recipe for systemd, beside a client that writes.
+. "$CHECKOUT/xtask/manual/rolling.sh"
+
+# The hosts' unit is ours without `check-config`, which official etcd lacks. `daemon-reload` reads the recipe's override.
+eval "packaged_$(declare -f unit_command)"
+eval "packaged_$(declare -f systemctl)"
+unit_command() { [ "$1" = ExecStartPre ] || packaged_unit_command "$1"; }
+systemctl() {
+    local override=$top/host$host/etc/systemd/system/etcd.service.d/oxetcd.conf
+    case $1 in
+    show) cat "$top/host$host/pid" ;;
+    daemon-reload)
+        set_binaries "$host" "$OLD"
+        [ ! -e "$override" ] || set_binaries "$host" "$(sed -n 's|^ExecStart=\(.*\)/etcd .*|\1|p' "$override")"
+        ;;
+    *) packaged_systemctl "$@" ;;
+    esac
 }
+relocate() { sed -E "s#/(etc/etcd|var/lib/etcd|etc/systemd|opt/oxetcd)#$top/host$1&#g"; }
 
-follow docs/moving.md "A cluster to practise on"
-all_run "$OLD"
-write >writer.log 2>&1 &
-writer=$!
+for n in 1 2 3; do set_binaries $n "$OLD"; done
+start_production_cluster
+for n in 1 2 3; do runs $n "$OLD"; done
+has_cluster_version() { curl -s --noproxy '*' --cacert ca.crt --cert root.crt --key root.key https://192.0.2.1:2379/version | grep '"etcdcluster":"3\.[5-7]'; }
+eventually has_cluster_version
+start_writer "$OLD"
 
-follow docs/moving.md "Migrate the practice cluster"
-all_run "$NEW"
-has greeting hello
-etcdctl put moved yes
-
-follow docs/moving.md "Roll back to etcd"
-all_run "$OLD"
-touch enough
-wait $writer
-
-[ -s acknowledged ]
-revision=$(etcdctl put back yes -w fields | awk '/"Revision"/ {print $3}')
-for m in 1 2 3; do
-    ETCDCTL_ENDPOINTS=127.0.0.$m:2379
-    has moved yes
-    etcdctl get load/ --prefix --keys-only >stored
-    exits 1 grep -vxFf stored acknowledged
-    etcdctl endpoint hashkv --rev "$revision" -w fields | grep '"Hash"' >>hashes
+mkdir oxetcd-0
+ln -s "$NEW" oxetcd-0/bin
+for n in 1 2 3; do
+    tar -czf m$n/oxetcd-0.tar.gz oxetcd-0
+    on $n docs/moving.md systemd 1
 done
-[ "$(sort -u hashes | wc -l)" = 1 ]
+for n in 1 2 3; do
+    on $n docs/moving.md systemd 2
+    runs $n "$NEW"
+    eventually etcdctl put moved m$n
+done
+follow docs/moving.md "Check the result"
+all_have moved m3
+
+etcdctl doctor --move --sample-time 1s >findings || true
+grep 'A rollback to etcd is possible' findings
+for n in 1 2 3; do
+    on $n docs/moving.md systemd 3
+    runs $n "$OLD"
+done
+all_have moved m3
+check_writes

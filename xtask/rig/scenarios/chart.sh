@@ -37,7 +37,7 @@ set_up() {
 
     tar -C "$CHECKOUT" -c packaging/helm | on 1 tar -x
     follow 1 installing.md Tarball 1
-    follow 1 kubernetes.md "Running on Kubernetes" 1
+    follow 1 kubernetes.md "The Helm chart" 1
     kubectl get service etcd -o 'jsonpath={.spec.clusterIP}' >share/service
 }
 

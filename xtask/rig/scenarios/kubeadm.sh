@@ -10,7 +10,7 @@ config_maps() {
 }
 write() { config_maps "$1" --json "{\"metadata\": {\"name\": \"$2\"}}"; }
 stored() { config_maps "$1" | on 3 jq -r '.items[].metadata.name'; }
-join_command() { follow "$1" kubeadm.md "Join a node" 1; }
+join_command() { follow "$1" kubernetes.md "Join a node" 1; }
 
 set_up() {
     init_first_node
@@ -27,14 +27,14 @@ set_up() {
 }
 
 rehearse() {
-    for n in 1 2 3; do follow $n moving.md kubeadm 1; done
+    for n in 1 2 3; do follow $n kubernetes.md kubeadm 1; done
 }
 
 move_over() {
     for n in 1 2 3; do
-        commands docs/moving.md kubeadm 2 | remember $n
-        follow $n moving.md kubeadm 3
-        follow $n moving.md kubeadm 4
+        commands docs/kubernetes.md kubeadm 2 | remember $n
+        follow $n kubernetes.md kubeadm 3
+        follow $n kubernetes.md kubeadm 4
         runs oxetcd $n $metrics
     done
 }
@@ -47,7 +47,7 @@ serves_its_certificate() {
 upgrade() {
     for n in 1 2 3; do
         certificates $n >old-certificates
-        follow $n kubeadm.md "Upgrade Kubernetes" 1
+        follow $n kubernetes.md "Upgrade Kubernetes" 1
         eventually runs oxetcd $n $metrics
         certificates $n | fails grep -Ff old-certificates
         eventually serves_its_certificate $n
@@ -55,9 +55,9 @@ upgrade() {
 }
 
 replace() {
-    follow "$1" kubeadm.md "Remove a node" 1
-    follow 3 kubeadm.md "Remove a node" 2 NODE="n$1"
-    follow "$1" kubeadm.md "Join a node" 2 JOIN="$(join_command 3)"
+    follow "$1" kubernetes.md "Remove a node" 1
+    follow 3 kubernetes.md "Remove a node" 2 NODE="n$1"
+    follow "$1" kubernetes.md "Join a node" 2 JOIN="$(join_command 3)"
     runs oxetcd "$1" $metrics
 }
 
@@ -79,15 +79,15 @@ restore() {
     local cluster=n1=https://192.0.2.1:2380,n2=https://192.0.2.2:2380,n3=https://192.0.2.3:2380
     back_up follow 1 recovery.md "Save a backup" 1
     for n in 2 3; do on 1 cat backup.db | put $n backup.db; done
-    at_once follow kubeadm.md "Restore a backup" 1
+    at_once follow kubernetes.md "Restore the control plane" 1
     expect_only_backup
-    for n in 1 2 3; do follow $n kubeadm.md "Restore a backup" 2 CLUSTER=$cluster; done
+    for n in 1 2 3; do follow $n kubernetes.md "Restore the control plane" 2 CLUSTER=$cluster; done
     check_restored
 }
 
 move_back() {
     for n in 1 2 3; do
-        follow $n moving.md kubeadm 5
+        follow $n kubernetes.md kubeadm 5
         runs official $n $metrics
     done
 }
