@@ -54,9 +54,10 @@ pub(crate) struct QueueKey<K> {
 }
 
 impl<K: Kv> QueueKey<K> {
-    /// Whether the lease is kept alive elsewhere. Other clients may then claim the same key at any time.
+    /// Whether the lease may be kept alive elsewhere. Other clients may then claim the same key at any time.
+    /// That includes a session that has ended, because its lease may have passed to another owner.
     pub(crate) fn is_detached(&self) -> bool {
-        self.done.is_none()
+        self.done.clone().is_none_or(|done| done.now_or_never().is_some())
     }
 
     /// Whether no local call wants the key created at `created`.
@@ -250,11 +251,13 @@ impl<K: Kv> QueueKey<K> {
         }
     }
 
-    /// Deletes the key if no local call wants it. Returns the revision up to which nothing is left to delete.
+    /// Deletes the key if no local call wants it, and it cannot be another client's. Returns the revision up to
+    /// which nothing is left to delete.
     async fn delete_unwanted(&self) -> Result<i64, K::Error> {
         let found = self.kv.range(RangeRequest::key(self.key.clone())).await?;
         if let Some(kv) = found.kvs.first()
             && self.is_unwanted(kv.create_revision)
+            && !self.is_detached()
         {
             let at = KeyRevision { created: kv.create_revision, modified: kv.mod_revision };
             self.delete(at, Removal::Withdrawal, || false).await?;

@@ -156,3 +156,22 @@ fn locks_elections_and_transactions_survive_all_faults() {
         assert!((committed..=6).contains(&cluster.get("counter").map_or(0, |kv| kv.value[0])));
     });
 }
+
+#[test]
+fn a_late_cleanup_spares_the_key_of_the_next_owner_of_the_lease() {
+    for fault in [Fault::LostRequest, Fault::LostResponse] {
+        run(async move |cluster, kv| {
+            let session = Session::new(kv.clone(), 600).await.unwrap();
+            let mut former = Mutex::new(&session, "lock");
+            former.lock().await.unwrap();
+            kv.inject(fault);
+            assert!(former.unlock().await.is_err());
+
+            let heir = Session::with_lease(cluster.kv(), session.orphan()).await.unwrap();
+            let mut holder = Mutex::new(&heir, "lock");
+            holder.lock().await.unwrap();
+            cluster.settle().await;
+            assert_eq!(keys(&cluster).len(), 1, "{fault:?}");
+        });
+    }
+}
