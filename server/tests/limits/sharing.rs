@@ -168,6 +168,26 @@ async fn a_denied_write_stays_out_of_the_log_and_raises_no_alarm() {
     delete_all().await.unwrap();
     ctl(&url, &format!("{ROOT} limit user batch --leases 1")).await;
     assert_eq!(delete_all().await.unwrap_err().code(), Code::PermissionDenied);
+
+    let id = batch.grant().await.unwrap();
+    ctl(&url, &format!("{ROOT} put --lease={id:x} /oxetcd/limits/keys//batch/ 0")).await;
+    let revoke = batch.request(pb::LeaseRevokeRequest { id });
+    let denial = LeaseClient::new(batch.channel.clone()).lease_revoke(revoke).await.unwrap_err();
+    assert_eq!(denial.code(), Code::PermissionDenied);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_limit_needs_a_user_that_it_can_affect_and_spares_oversized_writes() {
+    let Some((_cluster, url)) = start(1, &[]).await else { return };
+    for (user, cause) in [("btach", "user name not found"), ("root", "never limited")] {
+        let error = try_ctl(&url, &format!("{ROOT} limit user {user} --leases 1")).await.unwrap_err();
+        assert!(error.contains(cause), "{error}");
+    }
+    ctl(&url, &format!("{ROOT} limit user batch --write-bytes 1kB")).await;
+    await_limit(&url, "write-bytes", "max", 1000).await;
+    let batch = User::log_in(&url, "batch").await;
+    assert_eq!(batch.put("/batch/k", 1_600_000).await.unwrap_err().code(), Code::InvalidArgument);
+    batch.put("/batch/k", 1).await.unwrap();
 }
 
 /// Fills a prefix with the history of one key, and frees it again.
@@ -327,6 +347,16 @@ async fn without_auth_a_certificate_names_the_user_who_can_lift_its_own_suspensi
     .await;
     run("limit remove user alice").await.unwrap();
     wait_until("the end of the suspension", async || run("put a 1").await.is_ok()).await;
+
+    // With authentication, root can log in over the certificate of a suspended user.
+    for line in ["user add root:secret", "user grant-role root root", "user add alice:secret", "auth enable"]
+    {
+        run(line).await.unwrap();
+    }
+    run(&format!("{ROOT} limit user alice --requests 0")).await.unwrap();
+    wait_until("the suspension", async || run("get a").await.is_err_and(|error| error.contains("suspended")))
+        .await;
+    run(&format!("{ROOT} limit remove user alice")).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -42,11 +42,7 @@ pub(super) fn check(cluster: &Cluster, report: &mut Report) {
     for one in sizes.filter(|one| one.used as f64 > one.limit.max as f64 * NEARLY_FULL) {
         let limit = &one.limit;
         report
-            .finding(
-                Warning,
-                "prefix-limit",
-                "A prefix has nearly reached its limit. Beyond it, its puts fail.",
-            )
+            .finding(Warning, "prefix-limit", "A prefix is near or at its limit, where its puts fail.")
             .evidence(format!("{} has {} of {} {}", limit.subject, one.used, limit.max, limit.kind.name()))
             .note("Delete keys and compact the history, or raise the limit. This shows all limits:")
             .step(cluster.command("limit list"));

@@ -58,7 +58,16 @@ fn check(
     // A user who may delete all keys keeps that permission as long as there are no limits.
     let changes_limit = changes.iter().any(|change| change.is_put && change.names_limit())
         || (changes.iter().any(Change::may_affect_limit) && has_limit_keys(machine));
-    if changes_limit { permissions.admin() } else { Ok(()) }
+    if changes_limit || revokes_limit(machine, entry) { permissions.admin() } else { Ok(()) }
+}
+
+/// Whether `entry` revokes a lease to which a limit is attached.
+fn revokes_limit(machine: &Machine, entry: &InternalRaftRequest) -> bool {
+    let prefix = LIMITS_PREFIX.as_bytes();
+    let keys = entry.lease_revoke.as_ref().and_then(|revoke| machine.leases().lock().keys_of(revoke.id));
+    // The common prefix spares most leases the walk over their keys.
+    keys.filter(|keys| prefix.starts_with(keys.common_prefix()) || keys.common_prefix().starts_with(prefix))
+        .is_some_and(|keys| keys.iter().any(|key| key.starts_with(prefix)))
 }
 
 fn has_limit_keys(machine: &Machine) -> bool {

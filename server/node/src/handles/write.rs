@@ -14,6 +14,7 @@ use crate::{
 use oxetcd_api::etcdserverpb::{InternalRaftRequest, ResponseHeader};
 use oxetcd_machine::Response;
 use oxetcd_metrics::Metrics;
+use prost::Message;
 use std::sync::Arc;
 
 /// What a request needs to be proposed on behalf of its caller.
@@ -67,7 +68,9 @@ pub(super) async fn write(
     let usage = context.usage.as_deref();
     let (mut proposal, claim) = {
         let entry = Box::new(entry());
-        if let Some(usage) = usage.filter(|_| sharing.has_limits()) {
+        // An oversized entry is refused below. Charging it would starve a client that then splits its batch.
+        let is_charged = || sharing.has_limits() && entry.encoded_len() <= log.limits().max_request_bytes;
+        if let Some(usage) = usage.filter(|_| is_charged()) {
             sharing.pace_write(usage, &entry).await?;
         }
         admission.wait_for_watchers(&entry, context.client).await;

@@ -24,6 +24,8 @@ pub(crate) fn is_exempt(node: &Node, path: &str, message: &Bytes) -> bool {
     }
     let mut write = InternalRaftRequest::default();
     match path {
+        // The login may be another user's, such as root's. Once verified, it counts for that user.
+        "/etcdserverpb.Auth/Authenticate" => return true,
         "/etcdserverpb.KV/Put" => write.put = Message::decode(message.clone()).ok(),
         "/etcdserverpb.KV/DeleteRange" => write.delete_range = Message::decode(message.clone()).ok(),
         "/etcdserverpb.KV/Txn" => write.txn = Message::decode(message.clone()).ok(),

@@ -11,7 +11,8 @@ use crate::{
 };
 use bytesize::ByteSize;
 use oxetcd_api::etcdserverpb::{
-    DeleteRangeRequest, PutRequest, RequestOp, TxnRequest, response_op::Response,
+    AuthStatusRequest, AuthUserGetRequest, DeleteRangeRequest, PutRequest, RequestOp, TxnRequest,
+    response_op::Response,
 };
 use oxetcd_client::Client;
 use oxetcd_sharing::{
@@ -98,7 +99,7 @@ async fn set(invocation: &mut Invocation) -> Result<(), Failure> {
     let subject = subject(scope, &invocation.matches.args[0])?;
     let session = Session::begin_extension(invocation)?;
     let mut success: Vec<RequestOp> = Vec::new();
-    let mut limits_bytes = false;
+    let mut new_limits = Vec::new();
     for kind in Kind::ALL {
         let Some(flag) =
             flags.iter().find(|flag| flag.name == kind.name() && invocation.matches.is_set(flag))
@@ -109,7 +110,7 @@ async fn set(invocation: &mut Invocation) -> Result<(), Failure> {
             NONE => success.push(DeleteRangeRequest::key(kind.key(&subject)).into()),
             text => {
                 success.push(PutRequest::new(kind.key(&subject), parse_max(kind, text)?.to_string()).into());
-                limits_bytes |= kind == Kind::Bytes;
+                new_limits.push(kind);
             }
         }
     }
@@ -118,9 +119,25 @@ async fn set(invocation: &mut Invocation) -> Result<(), Failure> {
         return Err(bad_args(format!("give at least one of {}", names.join(", "))));
     }
     let client = session.connect_briefly().await?;
+    if scope == "user" && !new_limits.is_empty() {
+        check_user(&client, &subject).await?;
+    }
     client.txn(TxnRequest { success, ..TxnRequest::default() }).await.map_err(failed)?;
     session.out.line("OK");
-    warn_of_gaps(&session, &client, limits_bytes).await;
+    warn_of_gaps(&session, &client, new_limits.contains(&Kind::Bytes)).await;
+    Ok(())
+}
+
+/// Refuses a user on whom a limit would have no effect. Without authentication, any certificate can name a user.
+async fn check_user(client: &Client, name: &str) -> Result<(), Failure> {
+    // A suspended client cannot ask, but may still change its limits while authentication is disabled.
+    if !client.auth_status(AuthStatusRequest {}).await.is_ok_and(|status| status.enabled) {
+        return Ok(());
+    }
+    let user = client.user_get(AuthUserGetRequest { name: name.to_owned() }).await.map_err(failed)?;
+    if user.roles.iter().any(|role| role == "root") {
+        return Err(failed(format!("{name:?} has the role root, and root is never limited")));
+    }
     Ok(())
 }
 
