@@ -57,14 +57,19 @@ async fn times_survive_a_restart_but_not_a_replacement_of_the_data() {
     }
     assert!(server.terminate().success());
 
-    let stopped_ms = now_ms();
-    let server = Server::start(dir.path(), &[]);
-    assert_eq!(time_of(server.endpoint(), revision), Some(time_ms));
-    wait_until("the downtime is known", async || {
-        revision_at(server.endpoint(), stopped_ms) == Some(revision)
-    })
-    .await;
-    server.kill();
+    // The directory may be an old copy, so the member cannot know what was written while it was down.
+    let down_ms = now_ms() + 2001;
+    wait_until("the downtime exceeds the tolerance", async || now_ms() > down_ms).await;
+    for _restart in 0..2 {
+        let server = Server::start(dir.path(), &[]);
+        wait_until("the present is known", async || {
+            revision_at(server.endpoint(), now_ms()) == Some(revision)
+        })
+        .await;
+        assert_eq!(time_of(server.endpoint(), revision), Some(time_ms));
+        assert_eq!(revision_at(server.endpoint(), down_ms), None);
+        assert!(server.terminate().success());
+    }
 
     // The new cluster has the ids of the old one.
     for name in ["member/snap", "member/wal"] {

@@ -77,13 +77,13 @@ impl<'a> Timeline<'a> {
                     .to_owned(),
             };
             return Err(failed(format!(
-                "the revision at {when} is unknown: {cause}. Name a revision instead"
+                "the revision at {when} is unknown: {cause}. `etcdctl history` lists the revisions that are left"
             )));
         };
         errln!("Using revision {revision}, the state at {when}.");
         if let Some(latest) = at.latest.filter(|latest| *latest > revision) {
             errln!(
-                "The later revisions up to {latest} were written too close to that time to be placed before it."
+                "The member cannot tell whether the revisions up to {latest} were written just before or after that time."
             );
         }
         Ok(revision)

@@ -47,10 +47,15 @@ impl TimelineFile {
                 opened.saved = None;
                 break;
             }
+            // Only the records of one sample have the same time of commit.
+            if opened.saved.is_some_and(|saved| saved.committed_by_ms != sample.committed_by_ms) {
+                samples.interrupt();
+            }
             samples.add(sample);
             opened.records += 1;
             opened.saved = Some(sample);
         }
+        samples.interrupt();
         Ok((opened, samples))
     }
 
@@ -81,8 +86,8 @@ impl TimelineFile {
             self.file.set_len(0)?;
             self.records = 0;
         }
-        let is_unsaved =
-            |sample: &Sample| saved.is_none_or(|saved| sample.revision >= saved.revision && *sample != saved);
+        let order = |sample: Sample| (sample.revision, sample.committed_by_ms, sample.newest_until_ms);
+        let is_unsaved = |sample: &Sample| saved.is_none_or(|saved| order(*sample) > order(saved));
         let unsaved: Vec<Sample> = samples.iter().rev().take_while(is_unsaved).collect();
         let bytes: Vec<u8> = unsaved.iter().rev().flat_map(|sample| self.encode(*sample)).collect();
         self.file.write_all_at(&bytes, (self.records * RECORD_BYTES) as u64)?;

@@ -34,9 +34,13 @@ pub struct RevisionAt {
     pub latest: Option<i64>,
 }
 
-/// Samples in which the revisions rise, and neither of the times falls.
+/// Samples in which neither the revision nor either of the times falls.
 #[derive(Debug, Default)]
-pub(super) struct Samples(VecDeque<Sample>);
+pub(super) struct Samples {
+    list: VecDeque<Sample>,
+    /// Whether the next observation begins a new sample, even if it has the same revision.
+    is_interrupted: bool,
+}
 
 impl Samples {
     /// Adds the newest observation. An idle cluster only extends its last sample.
@@ -44,48 +48,55 @@ impl Samples {
     /// Returns `false` if the observation contradicts the samples, which are then dropped: the revision has
     /// fallen because the data were replaced, or the clock has stepped back.
     pub(super) fn add(&mut self, mut sample: Sample) -> bool {
-        let is_consistent = self.0.back().is_none_or(|last| {
+        let is_consistent = self.list.back().is_none_or(|last| {
             let last_ms = last.committed_by_ms.max(last.newest_until_ms);
             sample.revision >= last.revision
                 && sample.committed_by_ms.max(sample.newest_until_ms) >= last_ms - CLOCK_STEP_MS
         });
         if !is_consistent {
-            self.0.clear();
+            self.list.clear();
         }
-        if let Some(last) = self.0.back_mut() {
+        let is_interrupted = std::mem::take(&mut self.is_interrupted);
+        if let Some(last) = self.list.back_mut() {
             sample.committed_by_ms = sample.committed_by_ms.max(last.committed_by_ms);
             sample.newest_until_ms = sample.newest_until_ms.max(last.newest_until_ms);
-            if sample.revision == last.revision {
+            if sample.revision == last.revision && !is_interrupted {
                 last.newest_until_ms = sample.newest_until_ms;
                 return true;
             }
         }
-        if self.0.len() == MAX_SAMPLES {
-            self.0.pop_front();
+        if self.list.len() == MAX_SAMPLES {
+            self.list.pop_front();
         }
-        self.0.push_back(sample);
+        self.list.push_back(sample);
         is_consistent
+    }
+
+    /// Notes that the member has been down. An unchanged revision then does not prove that nothing was written:
+    /// the data directory may be an old copy.
+    pub(super) fn interrupt(&mut self) {
+        self.is_interrupted = true;
     }
 
     /// Drops the samples below the compacted revision, except the last, which bounds the next one's time.
     pub(super) fn compact(&mut self, compacted: i64) {
-        let below = self.0.partition_point(|sample| sample.revision < compacted);
-        self.0.drain(..below.saturating_sub(1));
-        self.0.shrink_to(2 * self.0.len());
+        let below = self.list.partition_point(|sample| sample.revision < compacted);
+        self.list.drain(..below.saturating_sub(1));
+        self.list.shrink_to(2 * self.list.len());
     }
 
     pub(super) fn iter(&self) -> impl ExactSizeIterator<Item = Sample> + DoubleEndedIterator {
-        self.0.iter().copied()
+        self.list.iter().copied()
     }
 
     pub(super) fn last(&self) -> Option<Sample> {
-        self.0.back().copied()
+        self.list.back().copied()
     }
 
     pub(super) fn revision_at(&self, time_ms: i64) -> RevisionAt {
-        let committed = self.0.partition_point(|sample| sample.committed_by_ms <= time_ms);
-        let before = committed.checked_sub(1).map(|index| self.0[index]);
-        let after = self.0.get(self.0.partition_point(|sample| sample.newest_until_ms < time_ms));
+        let committed = self.list.partition_point(|sample| sample.committed_by_ms <= time_ms);
+        let before = committed.checked_sub(1).map(|index| self.list[index]);
+        let after = self.list.get(self.list.partition_point(|sample| sample.newest_until_ms < time_ms));
         let is_recent = |sample: &Sample| time_ms.saturating_sub(sample.newest_until_ms) <= TOLERANCE_MS;
         RevisionAt {
             revision: before.filter(is_recent).map(|sample| sample.revision),
@@ -96,9 +107,9 @@ impl Samples {
 
     /// A time at which `revision` had been committed for at most [`TOLERANCE_MS`].
     pub(super) fn time_of(&self, revision: i64) -> Option<i64> {
-        let index = self.0.partition_point(|sample| sample.revision < revision);
-        let committed_by_ms = self.0.get(index)?.committed_by_ms;
-        let committed_after_ms = self.0[index.checked_sub(1)?].newest_until_ms;
+        let index = self.list.partition_point(|sample| sample.revision < revision);
+        let committed_by_ms = self.list.get(index)?.committed_by_ms;
+        let committed_after_ms = self.list[index.checked_sub(1)?].newest_until_ms;
         (committed_by_ms - committed_after_ms <= TOLERANCE_MS).then_some(committed_by_ms)
     }
 }
