@@ -39,6 +39,8 @@ pub struct Command {
     pub choices: &'static [&'static str],
     /// Its handler; `None` prints its help.
     pub run: Option<Handler>,
+    /// The exit code after a mistake in its flags. It is 1 as in etcd, unless the command gives 1 another meaning.
+    pub usage_exit_code: u8,
     /// The last line of every help text. Only the root's is used.
     pub footer: &'static str,
 }
@@ -60,6 +62,7 @@ impl Command {
             commands: &[],
             choices: &[],
             run: None,
+            usage_exit_code: 1,
             footer: "",
         }
     }

@@ -69,7 +69,7 @@ pub async fn run(root: &'static Command, args: Vec<Vec<u8>>, out: Output) -> u8 
         Ok(matches) => matches,
         Err(error) => {
             report::usage_error(&found.path, &error);
-            return 1;
+            return found.command().usage_exit_code;
         }
     };
     if let Err(error) =

@@ -22,7 +22,7 @@ pub enum Severity {
 
 impl Severity {
     /// The exit code of a monitoring plugin.
-    pub fn exit_code(self) -> u8 {
+    pub const fn exit_code(self) -> u8 {
         match self {
             Severity::Ok => 0,
             Severity::Warning => 1,

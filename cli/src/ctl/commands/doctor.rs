@@ -52,6 +52,7 @@ pub(super) static DOCTOR: Command = Command {
            (unknown). The official etcdctl has no such command.",
     flags: &[&SAMPLE_TIME, &ARCHIVE_AGE, &CERT_EXPIRY, &LEARNER_AGE, &MOVE, &SCAN, &SCAN_LIMIT],
     run: Some(|invocation| Box::pin(run(invocation))),
+    usage_exit_code: Severity::Unknown.exit_code(),
     ..Command::new("doctor", "Diagnoses the cluster's problems, and suggests remedies")
 };
 

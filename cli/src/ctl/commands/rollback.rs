@@ -37,6 +37,7 @@ pub(super) static ROLLBACK: Command = Command {
     group: Some(KEY_VALUE),
     flags: &[&DRY_RUN, &EXIT_CODE, &IF_UNCHANGED_SINCE, &TO_REV, &TO_TIME, &YES],
     run: Some(|invocation| Box::pin(reconcile::with_exit_code(invocation, run))),
+    usage_exit_code: exit::BAD_ARGS,
     ..Command::new("rollback", "Restores the keys with a prefix to an earlier state")
 };
 

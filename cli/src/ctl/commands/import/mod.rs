@@ -67,6 +67,7 @@ pub(super) static IMPORT: Command = Command {
         &YES,
     ],
     run: Some(|invocation| Box::pin(reconcile::with_exit_code(invocation, run))),
+    usage_exit_code: exit::BAD_ARGS,
     ..Command::new("import", "Writes the keys of an exported file or a directory")
 };
 
