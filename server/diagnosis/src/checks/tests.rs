@@ -172,6 +172,20 @@ fn a_member_is_stuck_only_if_both_samples_show_it() {
 }
 
 #[test]
+fn a_standby_is_reported_only_when_it_is_behind() {
+    for (applied, expected) in [(100, ""), (10, "WARNING member-behind")] {
+        let samples = |id, applied| {
+            [0; 2].map(|_| {
+                let mut sample = sample(id, applied, DAY_S, HEALTHY);
+                sample.members.as_mut().unwrap()[1].name = "standby1".to_owned();
+                sample
+            })
+        };
+        assert_eq!(names(&report(samples(1, 100), samples(2, applied))), expected);
+    }
+}
+
+#[test]
 fn learner_catching_up_gets_no_warning() {
     for (applied, expected) in
         [([10, 20], ""), ([10, 10], "WARNING member-behind"), ([100, 100], "WARNING forgotten-learner")]
