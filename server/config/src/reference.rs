@@ -6,10 +6,10 @@
 use crate::{
     flag::{Effect, Flag, Kind, deprecation_summary},
     gates::GATES,
-    table::{FIELDS, FILE_ONLY, GROUPS, LEGACY, Role},
+    table::{FIELDS, FILE_ONLY, GROUPS, LEGACY, Role, Successor},
 };
 use oxetcd_gotext::duration::GoDuration;
-use std::fmt::Write as _;
+use std::{collections::BTreeSet, fmt::Write as _};
 
 const INTRODUCTION: &str = "\
 # Configuration of `etcd`
@@ -17,29 +17,27 @@ const INTRODUCTION: &str = "\
 <!-- Generated from the table of flags in server/config. After changing the table, run
 OXETCD_BLESS=1 cargo test -p oxetcd-config --lib -->
 
-This page lists every setting of the server. Flags that etcd 3.7.1 rejects are marked \"Not a flag of etcd\". Before you roll back to etcd,
-remove those flags, and the feature gates that are marked in the same way.
+This page lists every setting of the server, with its default after the `=`. Flags that etcd 3.7.1 rejects are marked \"Not a flag of etcd\".
+Before you roll back to etcd, remove those flags, and the feature gates that are marked in the same way.
 
-You can give a setting as a flag (`--name=x` or `-name=x`), as an environment variable, or as a key in the YAML file that `--config-file`
-names. If you use a file, all other flags and variables are ignored. Setting both a flag and its variable is an error. The
-[settings of etcd 3.5 and 3.6](#settings-of-35-and-36) work under their old names.
+You can give a setting in three ways:
 
-An unknown flag, a value of the wrong type and conflicting settings stop the member at startup. For an error in the file, the message
-includes the line number. An unknown key in the file does not stop the member, which logs a warning that suggests a correction.
-`etcd check-config` reports such a key as an error, unless its value defines a YAML anchor (`&name`) for other keys to use.
+* As a flag, such as `--data-dir=x`.
+* As an environment variable, such as `ETCD_DATA_DIR=x`. Its name is always `ETCD_` and the flag's name in capitals, with underscores.
+  Setting both a flag and its variable is an error.
+* As a key in the YAML file that `--config-file` names, such as `data-dir: x`. The key is the flag's name, unless the flag's entry below
+  gives another, in which `a.b` stands for the key `b` in the section `a`. **If you use a file, all other flags and variables are ignored.**
 
-The file is parsed as etcd parses it: YAML 1.1 or JSON, in UTF-8 or UTF-16, first document only, with case-insensitive keys. If a key
-appears twice, the last value wins, and the values that a YAML merge key (`<<`) brings in override the keys above it. There are two
-extensions: you can write a duration as `10m`, where etcd needs a number of nanoseconds (600000000000), and you can write a number where a
-string is expected.
+[The sample file](../packaging/etcd.conf.yml) has every key at its default. The file is parsed as etcd parses it: YAML 1.1 or JSON, with
+case-insensitive keys. If a key appears twice, the last value wins, and the values that a YAML merge key (`<<`) brings in override the keys
+above it. Unlike in etcd, you can write a number where a string is expected, and a duration as `10m` instead of in nanoseconds.
 
-In the tables below, the column \"key\" gives the name in the file. `a.b` stands for the key `b` in the section `a`.
+An unknown flag, a value of the wrong type and conflicting settings stop the member at startup. An unknown key in the file only causes a
+warning.
 
-`etcd check-config FILE` or `etcd check-config FLAGS` validates the settings and the files and directories that they name, and exits with 1
-if a member could not start. It also [checks the data of a stopped member](rehearsal.md#what-check-config-sees). It writes nothing, with one
-exception: if `--archive-url` names a store for continuous backups, it writes a test object there and deletes it again.
-
-`packaging/etcd.conf.yml` is a sample configuration file with every key at its default.
+`etcd check-config FILE` or `etcd check-config FLAGS` validates the settings, the files that they name, and the data of a stopped member.
+It exits with 1 if the member could not start, or if the file has an unknown key that does not define a YAML anchor. It writes nothing,
+except for a test object at `--archive-url`, which it deletes again.
 ";
 
 /// The reference of all settings, in Markdown.
@@ -48,21 +46,17 @@ pub fn reference() -> String {
     for group in GROUPS {
         let Some(title) = group.title else { continue };
         // Writing to a string cannot fail.
-        let _ = write!(
-            out,
-            "\n## {title}\n| flag | type | default | variable | key | description |\n|---|---|---|---|---|---|\n"
-        );
+        let _ = writeln!(out, "\n## {title}");
         for flag in group.flags {
-            row(flag, &mut out);
+            item(flag, &mut out);
         }
     }
-    out.push_str("\n## Feature gates\n`--feature-gates=Name=true,Other=false`.\n\n");
-    out.push_str("| gate | stage | default | description |\n|---|---|---|---|\n");
+    out.push_str("\n## Feature gates\nSet these with `--feature-gates=Name=true,Other=false`.\n\n");
     for gate in GATES {
         let name = gate.name;
         let stage = gate.stage.name();
         let default = gate.default;
-        let _ = writeln!(out, "| `{name}` | {stage} | {default} | {} |", sentence(gate.help, gate.effect));
+        let _ = writeln!(out, "* `{name}={default}` ({stage}): {}", sentence(gate.help, gate.effect));
     }
     out.push_str("\n## Ignored flags\nFlags of old releases, accepted with any value: ");
     let ignored = GROUPS.iter().filter(|group| group.title.is_none()).flat_map(|group| group.flags);
@@ -81,15 +75,24 @@ Setting both the old and the new name is an error, as in etcd 3.6,
 unless the old one is a variable or key and the values agree.
 `--discovery-fallback=proxy` is accepted. The flag `--v2-deprecation=not-yet` needs existing data or `--enable-v2`.
 
-| flag | |
-|---|---|
 ";
 
 fn legacy(out: &mut String) {
     out.push_str(LEGACY_INTRODUCTION);
+    let mut renamed = Vec::new();
+    let mut others = Vec::new();
     for legacy in LEGACY {
-        let _ = writeln!(out, "| `--{}` | {} |", legacy.flag.name, legacy.flag.help);
+        let Flag { name, help, .. } = legacy.flag;
+        match legacy.successor {
+            Successor::Flag(new) if name.strip_prefix("experimental-") == Some(new) => {
+                renamed.push(format!("`--{new}`"));
+            }
+            _ => others.push((name, help.to_owned())),
+        }
     }
+    let _ =
+        writeln!(out, "These flags also work with the prefix `--experimental-`: {}.\n", renamed.join(", "));
+    grouped("--", &others, out);
 }
 
 fn file_keys(out: &mut String) {
@@ -97,34 +100,57 @@ fn file_keys(out: &mut String) {
     out.push_str(
         "etcd also reads the Go names of some fields from the file, and older releases had other keys.\n\n",
     );
-    out.push_str("| key | |\n|---|---|\n");
     for flag in FILE_ONLY {
-        let _ = writeln!(out, "| `{}` | {} |", flag.file_key().unwrap_or_default(), flag.help);
+        let _ = writeln!(out, "* `{}`: {}", flag.file_key().unwrap_or_default(), flag.help);
     }
-    for (key, role) in FIELDS {
-        let meaning = match role {
-            Role::Alias(other) => format!("Same as `{other}`; setting both is an error."),
-            Role::Fallback(other) => format!("Same as `{other}`, which overrides it."),
-            Role::Inert(why) => format!("No effect: {why}."),
-            Role::Unsupported(why) => format!("An error unless empty: {why}."),
-        };
-        let _ = writeln!(out, "| `{key}` | {meaning} |");
+    let mut aliases = Vec::new();
+    let mut fallbacks = Vec::new();
+    let mut others = Vec::new();
+    for &(key, role) in FIELDS {
+        match role {
+            Role::Alias(other) => aliases.push((key, format!("`{other}`"))),
+            Role::Fallback(other) => fallbacks.push((key, format!("`{other}`"))),
+            Role::Inert(why) => others.push((key, format!("No effect: {why}."))),
+            Role::Unsupported(why) => others.push((key, format!("An error unless empty: {why}."))),
+        }
+    }
+    grouped("", &others, out);
+    out.push_str("\nThese keys stand for the key after the colon, and setting both is an error:\n\n");
+    grouped("", &aliases, out);
+    out.push_str("\nThese keys stand for the key after the colon, which overrides them:\n\n");
+    grouped("", &fallbacks, out);
+}
+
+/// Writes one list item for each description, with all the names that have it. Each name gets `prefix`.
+fn grouped(prefix: &str, described: &[(&str, String)], out: &mut String) {
+    let mut written = BTreeSet::new();
+    for (_, description) in described {
+        if written.insert(description) {
+            let same = described.iter().filter(|(_, other)| other == description);
+            let names: Vec<_> = same.map(|(name, _)| format!("`{prefix}{name}`")).collect();
+            let _ = writeln!(out, "* {}: {description}", names.join(", "));
+        }
     }
 }
 
-fn row(flag: &Flag, out: &mut String) {
-    let code = |text: &str| if text.is_empty() { String::new() } else { format!("`{text}`") };
+/// Writes a flag's list item. It has the type only where the default does not show it, and the key only
+/// where that differs from the flag's name.
+fn item(flag: &Flag, out: &mut String) {
     let default = if flag.name == "data-dir" { "${name}.etcd" } else { flag.default };
-    let _ = writeln!(
-        out,
-        "| `--{}` | {} | {} | `{}` | {} | {} |",
-        flag.name,
-        flag.kind.noun(),
-        code(default),
-        flag.env(),
-        code(flag.file_key().unwrap_or_default()),
-        sentence(flag.help, flag.effect),
-    );
+    let equals = if default.is_empty() { "" } else { "=" };
+    let kind = match flag.kind {
+        Kind::List | Kind::Set | Kind::Urls | Kind::Origins | Kind::Choice(_) | Kind::Choices(_) => {
+            format!(" ({})", flag.kind.noun())
+        }
+        _ => String::new(),
+    };
+    let key = match flag.file_key() {
+        Some(key) if key == flag.name => String::new(),
+        Some(key) => format!(" Key: `{key}`."),
+        None => " It has no key.".to_owned(),
+    };
+    let description = sentence(flag.help, flag.effect);
+    let _ = writeln!(out, "* `--{}{equals}{default}`{kind}: {description}{key}", flag.name);
 }
 
 fn sentence(help: &str, effect: Effect) -> String {

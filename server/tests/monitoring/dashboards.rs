@@ -101,17 +101,18 @@ async fn queried_series_exist_and_are_documented() -> Outcome {
         assert!(has(series, labels), "{series} {labels:?}");
     }
     let documented = page("docs/metrics.md");
-    let rows: BTreeSet<&str> =
-        documented.lines().filter_map(|line| line.strip_prefix("| `")?.split('`').next()).collect();
+    let (_, lists) = documented.split_once("<!-- metrics: begin -->").ok_or("the page lists no metrics")?;
+    let listed: BTreeSet<&str> =
+        lists.lines().filter_map(|line| line.strip_prefix("* `")?.split('`').next()).collect();
     for line in text.lines().filter_map(|line| line.strip_prefix("# TYPE ")) {
         let name = line.split(' ').next().unwrap_or("");
-        assert!(rows.contains(name), "{name} is not in docs/metrics.md");
+        assert!(listed.contains(name), "{name} is not in docs/metrics.md");
     }
     let dashboard = page("packaging/grafana/oxetcd.json");
     let panels: serde_json::Value = serde_json::from_str(&dashboard)?;
     assert!(panels["panels"].as_array().is_some_and(|panels| panels.len() > 10));
     for name in names(&dashboard).into_iter().chain(names(&page("packaging/prometheus/oxetcd.rules.yml"))) {
-        assert!(rows.contains(family(name)), "the dashboard or a rule asks for {name}, which nobody shows");
+        assert!(listed.contains(family(name)), "the dashboard or a rule asks for {name}, which nobody shows");
         let labels = ["etcd_network_", "grpc_server_handling", "oxetcd_held_back_"];
         if !labels.iter().any(|start| name.starts_with(start)) {
             assert!(

@@ -4,7 +4,10 @@
 //! scripts show which are called. Features that a script cannot compare (locks between terminals, our own
 //! additions) have tests, which name them in their comments: `covers: etcdctl lock --ttl`.
 
-use super::script::{Call, Script};
+use super::{
+    documented,
+    script::{Call, Script},
+};
 use crate::paths;
 use anyhow::{Context, Result, bail};
 use std::{
@@ -23,27 +26,10 @@ type Names = Vec<String>;
 type Item = (String, Option<String>);
 
 impl Table {
-    /// Reads docs/commands.md.
-    fn read() -> Result<Table> {
-        let path = paths::root().join("docs/commands.md");
-        let text = fs::read_to_string(&path).with_context(|| format!("cannot read {}", path.display()))?;
-        Ok(Table::parse(&text))
-    }
-
-    fn parse(text: &str) -> Table {
+    fn new(commands: Vec<documented::Command>) -> Table {
         let mut table = BTreeMap::new();
-        let mut heading = String::new();
-        for line in text.lines() {
-            if let Some(name) = line.strip_prefix('#') {
-                name.trim_start_matches(['#', ' ']).clone_into(&mut heading);
-                if heading.starts_with("etcd") {
-                    table.insert(heading.clone(), Vec::new());
-                }
-            } else if let (Some(flags), Some(row)) = (table.get_mut(&heading), line.strip_prefix("| `--")) {
-                let names = row.split(" |").next().unwrap_or_default();
-                let names = format!("--{names}").replace('`', "");
-                flags.push(names.split(", ").map(str::to_owned).collect());
-            }
+        for command in commands {
+            table.insert(command.name, command.flags.into_iter().map(|flag| flag.names).collect());
         }
         Table(table)
     }
@@ -96,7 +82,7 @@ impl Table {
 
 /// The commands and flags that neither a script nor a test covers.
 fn uncovered(scripts: &[Script]) -> Result<Vec<String>> {
-    let table = Table::read()?;
+    let table = Table::new(documented::read()?);
     let mut covered = BTreeSet::new();
     for (program, call) in scripts.iter().flat_map(Script::calls) {
         covered.extend(table.used(program, call));
@@ -152,13 +138,13 @@ fn show((command, flag): &Item) -> String {
 mod tests {
     use super::*;
 
-    const TEXT: &str = "# Commands\n## etcdctl\n| flag | |\n|---|---|\n| `--write-out`, `-w` | |\n| `--hex` | |\n\
-                        ### etcdctl lease\n#### etcdctl lease list\n### etcdctl get\n| `--prefix` | |\n";
+    const TEXT: &str = "# Commands\n## etcdctl\n* `--write-out`/`-w`: format\n\nOther flags: `--hex`\n\
+                        ### etcdctl lease\n#### etcdctl lease list\n### etcdctl get\nFlags: `--prefix`\n";
 
     fn used(line: &str) -> Vec<String> {
         let script = Script::parse("t", &format!("case c\n$ {line}\n")).unwrap();
         let (program, call) = script.calls().next().unwrap();
-        Table::parse(TEXT).used(program, call).iter().map(show).collect()
+        Table::new(documented::parse(TEXT)).used(program, call).iter().map(show).collect()
     }
 
     #[test]
@@ -176,7 +162,7 @@ mod tests {
 
     #[test]
     fn claim_of_unknown_command_or_flag_fails() {
-        let table = Table::parse(TEXT);
+        let table = Table::new(documented::parse(TEXT));
         assert!(claimed(&table, "etcdctl get --prefix").is_ok());
         assert!(claimed(&table, "etcdctl get --suffix").is_err() && claimed(&table, "etcdctl got").is_err());
     }

@@ -10,6 +10,7 @@ mod clients;
 mod column;
 #[cfg(test)]
 mod coverage;
+mod documented;
 pub(crate) mod files;
 mod identity;
 mod ids;

@@ -1,7 +1,7 @@
 //! Compares the flags, HTTP routes, metrics and [raw exchanges](wire) of the official server and ours, after
 //! the same workload.
 
-use super::wire;
+use super::{documented, wire};
 use crate::paths;
 use anyhow::{Context, Result, bail, ensure};
 use oxetcd_testkit::{Member, Scrape, http::Streamed};
@@ -104,18 +104,16 @@ fn flags(official: &Path, ours: &Path) -> Result<Vec<String>> {
 
 /// Checks that docs/commands.md marks exactly the commands and flags that the binaries in `official` lack.
 fn check_marks(official: &Path) -> Result<()> {
-    let page = fs::read_to_string(paths::root().join("docs/commands.md"))?;
-    for section in page.split("\n#") {
-        let name = section.lines().next().unwrap_or_default().trim_start_matches(['#', ' ']);
+    for documented::Command { name, is_marked, flags } in documented::read()? {
         let words: Vec<_> = name.split(' ').collect();
         let [binary @ ("etcdctl" | "etcdutl"), command @ ..] = &words[..] else { continue };
-        let help = |flag| printed(&official.join(binary), &[command, &["--help", flag]].concat());
+        let help = |flag: &str| printed(&official.join(binary), &[command, &["--help", flag]].concat());
         let has_command = help("--help")?.contains(&format!("Usage:\n  {name} "));
-        ensure!(has_command != section.contains("**Not in etcd"), "docs/commands.md mismarks {name}");
-        for row in section.lines().filter(|row| has_command && row.starts_with("| `--")) {
-            let flag = row.split('`').nth(1).unwrap_or_default();
-            let lacks_flag = help(flag)?.contains("unknown flag");
-            ensure!(lacks_flag == row.contains("| not in etcd"), "docs/commands.md mismarks {name} {flag}");
+        ensure!(has_command != is_marked, "docs/commands.md mismarks {name}");
+        for flag in flags.iter().filter(|_| has_command) {
+            let long = &flag.names[0];
+            let lacks_flag = help(long)?.contains("unknown flag");
+            ensure!(lacks_flag == flag.is_marked, "docs/commands.md mismarks {name} {long}");
         }
     }
     Ok(())
@@ -188,7 +186,7 @@ fn movements(before: &[Scrape; 2], after: &[Scrape; 2]) -> Result<Vec<String>> {
         .split_once("## etcd metrics that are not exported")
         .context("docs/metrics.md lists no absent metrics")?;
     let absent: Vec<_> =
-        absent.lines().filter_map(|row| row.strip_prefix("| `")?.split(['`', '*']).next()).collect();
+        absent.lines().filter_map(|item| item.strip_prefix("* `")?.split(['`', '*']).next()).collect();
     let exact = Regex::new(EXACT)?;
     let unsteady = Regex::new(UNSTEADY)?;
     let name = |series: &str| series.split('{').next().unwrap_or_default().to_owned();
