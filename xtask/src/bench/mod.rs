@@ -28,11 +28,11 @@ use std::{num::NonZeroUsize, path::PathBuf};
 #[derive(Subcommand)]
 enum Kind {
     /// Compare the storage engines and etcd on Kubernetes objects, and write the figures into
-    /// docs/engines.md.
+    /// docs/performance.md.
     Engines(engines::Options),
     /// Time restarts, a compaction and a new member on a large store, beside the official etcd.
     Large(large::Options),
-    /// Draw the charts of docs/performance.md and docs/engines.md from their tables.
+    /// Draw the charts of docs/performance.md from their tables.
     Chart,
 }
 

@@ -18,16 +18,18 @@ use std::{
 };
 use tempfile::TempDir;
 
-const PARTS: [&str; 19] = [
+const PARTS: [&str; 21] = [
     "links",
     "paths",
     "tutorial",
     "single",
-    "networking",
+    "proxies",
     "autopilot",
     "security",
     "recovery",
-    "hosts",
+    "enabling-tls",
+    "operations",
+    "postgres",
     "archive",
     "upgrading",
     "moving",

@@ -8,15 +8,7 @@ use crate::command;
 use anyhow::{Context, Result, ensure};
 use std::{fs, path::Path, process::Command};
 
-const PAGES: [&str; 7] = [
-    "ARCHITECTURE.md",
-    "CONTRIBUTING.md",
-    "docs/formats.md",
-    "docs/testing.md",
-    "docs/extending.md",
-    "docs/releasing.md",
-    "docs/design/*.md",
-];
+const PAGES: [&str; 4] = ["ARCHITECTURE.md", "CONTRIBUTING.md", "docs/contributing/*.md", "docs/design/*.md"];
 
 pub(super) fn check(root: &Path) -> Result<()> {
     let pages = command::output_of(Command::new("git").arg("ls-files").args(PAGES).current_dir(root))?;

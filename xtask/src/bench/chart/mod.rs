@@ -1,4 +1,4 @@
-//! `cargo xtask bench chart`: draws the charts of the manual from their pages' tables.
+//! `cargo xtask bench chart`: draws the charts of the manual from the tables of docs/performance.md.
 
 mod svg;
 
@@ -10,14 +10,15 @@ use std::{
 };
 use svg::Layout;
 
-/// A page with a chart, which is the SVG file of the same name.
+/// A chart of a table.
 pub(super) struct Charted {
-    page: &'static str,
+    /// The SVG file beside the page.
+    file: &'static str,
     layout: Layout,
 }
 
 pub(super) const PERFORMANCE: Charted = Charted {
-    page: "docs/performance.md",
+    file: "performance.svg",
     layout: Layout {
         title: "Requests per second on one member (more is better)",
         marker: "<!-- One member -->",
@@ -28,7 +29,7 @@ pub(super) const PERFORMANCE: Charted = Charted {
 };
 
 pub(super) const ENGINES: Charted = Charted {
-    page: "docs/engines.md",
+    file: "engines.svg",
     layout: Layout {
         title: "Engines beside etcd (for rates more is better, otherwise less)",
         marker: "<!-- Within memory -->",
@@ -39,17 +40,17 @@ pub(super) const ENGINES: Charted = Charted {
 };
 
 pub(crate) fn run() -> Result<()> {
-    [PERFORMANCE, ENGINES].iter().try_for_each(|charted| charted.write(&charted.page()))
+    [PERFORMANCE, ENGINES].iter().try_for_each(|charted| charted.write(&page()))
+}
+
+pub(super) fn page() -> PathBuf {
+    paths::root().join("docs/performance.md")
 }
 
 impl Charted {
-    pub(super) fn page(&self) -> PathBuf {
-        paths::root().join(self.page)
-    }
-
-    /// Draws the chart beside `page`, which is [`Charted::page`] or a copy of it.
+    /// Draws the chart beside `page`, which is [`page`] or a copy of it.
     pub(super) fn write(&self, page: &Path) -> Result<()> {
-        let path = page.with_extension("svg");
+        let path = page.with_file_name(self.file);
         fs::write(&path, self.draw(page)?).with_context(|| format!("cannot write {}", path.display()))
     }
 
@@ -66,8 +67,8 @@ mod tests {
     #[test]
     fn committed_chart_matches_the_table() {
         for charted in [PERFORMANCE, ENGINES] {
-            let page = charted.page();
-            let committed = fs::read_to_string(page.with_extension("svg")).unwrap();
+            let page = page();
+            let committed = fs::read_to_string(page.with_file_name(charted.file)).unwrap();
             assert!(
                 committed == charted.draw(&page).unwrap(),
                 "a chart is stale: run `cargo xtask bench chart`"

@@ -1,4 +1,4 @@
-//! `cargo xtask bench engines`: the tables and the chart of docs/engines.md. etcd, and one member per engine,
+//! `cargo xtask bench engines`: the tables and the chart of docs/performance.md. etcd, and one member per engine,
 //! store pods.
 
 mod cgroup;
@@ -34,7 +34,7 @@ pub(crate) struct Options {
     /// The memory limit of the second load, which stores ten times as much and needs root; 0 leaves it out.
     #[arg(long, default_value_t = 256)]
     memory_mib: usize,
-    /// Only print the tables, and leave docs/engines.md as it is.
+    /// Only print the tables, and leave docs/performance.md as it is.
     #[arg(long)]
     print: bool,
     /// Do not rebuild the load generator for release.
@@ -64,8 +64,10 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     if options.print {
         return Ok(());
     }
-    let path = chart::ENGINES.page();
-    for (marker, text) in [("conditions", conditions), ("Within memory", within), ("Beyond memory", beyond)] {
+    let path = chart::page();
+    for (marker, text) in
+        [("engine conditions", conditions), ("Within memory", within), ("Beyond memory", beyond)]
+    {
         page::replace(&path, marker, &text)?;
     }
     chart::ENGINES.write(&path)
