@@ -1,4 +1,5 @@
 #![doc = include_str!("../README.md")]
+#![warn(missing_debug_implementations)]
 
 // Each module adds the methods of `Store` for its job, and imports only from rows above its own:
 //

@@ -77,6 +77,12 @@ pub struct Work<'a> {
     pause: &'a dyn Fn(),
 }
 
+impl std::fmt::Debug for Work<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Work").finish_non_exhaustive()
+    }
+}
+
 impl<'a> Work<'a> {
     /// Neither a budget nor pauses.
     pub fn unlimited() -> Self {

@@ -14,7 +14,7 @@ use crate::{
 };
 use bytes::Bytes;
 use oxetcd_api::{Event, EventBatch, EventKind, KeyRange, Revision};
-use oxetcd_limits::{CodePath, Limit};
+use oxetcd_hooks::{CodePath, Limit};
 use oxetcd_storage::Table;
 use std::ops::ControlFlow;
 

@@ -11,6 +11,7 @@ use oxetcd_storage::Table;
 
 /// Measures and reads the records that events have replaced. The reader holds back compactions until it is
 /// dropped, so the measured lengths stay valid.
+#[derive(Debug)]
 pub struct PreviousReader {
     store: Store,
     pin: Pin,

@@ -10,6 +10,12 @@ use std::sync::Arc;
 #[derive(Default)]
 pub struct CachedIndex(Loader);
 
+impl std::fmt::Debug for CachedIndex {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("CachedIndex").finish_non_exhaustive()
+    }
+}
+
 impl CachedIndex {
     /// Adds the next block. Returns `false` if it is malformed.
     #[must_use]

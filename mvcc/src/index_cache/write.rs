@@ -9,7 +9,7 @@ use crate::{
     record::{self, fetch},
 };
 use oxetcd_api::LeaseId;
-use oxetcd_limits::{CodePath, Limit};
+use oxetcd_hooks::{CodePath, Limit};
 use oxetcd_storage::Durability;
 
 /// A block ends when it has reached this size.

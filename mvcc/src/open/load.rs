@@ -16,7 +16,7 @@ use crate::{
     record, store,
 };
 use oxetcd_api::{LeaseId, Revision};
-use oxetcd_limits::{CodePath, Limit};
+use oxetcd_hooks::{CodePath, Limit};
 use oxetcd_storage::{Buffer, Durability, Table};
 use std::{ops::ControlFlow, sync::Arc};
 
@@ -226,6 +226,12 @@ pub struct IndexBuilder {
     loader: Loader,
     /// The first invalid record.
     error: Option<Error>,
+}
+
+impl std::fmt::Debug for IndexBuilder {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("IndexBuilder").finish_non_exhaustive()
+    }
 }
 
 impl IndexBuilder {

@@ -61,6 +61,12 @@ pub struct RangeReader {
     has_returned_end: bool,
 }
 
+impl std::fmt::Debug for RangeReader {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("RangeReader").field("request", &self.request).finish_non_exhaustive()
+    }
+}
+
 /// One page.
 #[derive(Clone, Debug)]
 pub struct RangePage {

@@ -64,6 +64,12 @@ pub struct Store {
     pub(crate) shared: Arc<Shared>,
 }
 
+impl std::fmt::Debug for Store {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Store").finish_non_exhaustive()
+    }
+}
+
 impl Store {
     /// The underlying write buffer.
     pub fn buffer(&self) -> &Arc<Buffer> {
@@ -318,6 +324,12 @@ impl Pins {
 pub struct Pin {
     pins: Arc<Pins>,
     revision: i64,
+}
+
+impl std::fmt::Debug for Pin {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Pin").field("revision", &self.revision).finish_non_exhaustive()
+    }
 }
 
 impl Pin {

@@ -20,7 +20,7 @@ use oxetcd_api::etcdserverpb::{
     DeleteRangeRequest, RangeRequest, RequestOp, ResponseHeader, TxnRequest, TxnResponse,
     request_op::Request, response_op::Response,
 };
-use oxetcd_limits::{CodePath, Limit};
+use oxetcd_hooks::{CodePath, Limit};
 use std::{ops::ControlFlow, sync::Arc};
 
 /// Single-key reads are deferred if a transaction has more of them than this.
@@ -39,6 +39,12 @@ pub struct DeferredRanges {
     pin: Arc<Pin>,
     /// The transaction as the client sent it, without its comparisons and writes.
     reads: Reads,
+}
+
+impl std::fmt::Debug for DeferredRanges {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("DeferredRanges").finish_non_exhaustive()
+    }
 }
 
 /// The deferred read, if any, of each operation in a transaction's two branches.
@@ -171,17 +177,6 @@ impl DeferredRanges {
     /// and [`Error::FutureRevision`] if the store has not applied the transaction.
     pub fn complete(&self, response: &mut TxnResponse, pause: &dyn Fn()) -> Result<()> {
         self.complete_with(response, &Work::paced(pause))
-    }
-
-    /// As [`complete`](Self::complete), but gives up with `false` once it has spent `budget`. `response` is
-    /// then unchanged.
-    ///
-    /// # Errors
-    /// As [`complete`](Self::complete).
-    pub fn try_complete(&self, response: &mut TxnResponse, budget: Budget) -> Result<bool> {
-        let mut completed = response.clone();
-        let done = budget.attempt(|work| self.complete_with(&mut completed, work))?;
-        Ok(done.map(|()| *response = completed).is_some())
     }
 
     /// Returns readers for the deferred records, instead of adding the records to `response`. The result has

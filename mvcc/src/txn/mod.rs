@@ -40,6 +40,7 @@ pub enum Ranges {
 
 /// The response to a transaction that only reads.
 #[non_exhaustive]
+#[derive(Debug)]
 pub struct TxnReader {
     /// The store's revision, for the header.
     pub revision: i64,

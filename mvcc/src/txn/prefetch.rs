@@ -33,6 +33,12 @@ pub struct Prefetch<'a> {
     revisions: Vec<Revision>,
 }
 
+impl std::fmt::Debug for Prefetch<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Prefetch").finish_non_exhaustive()
+    }
+}
+
 impl Store {
     /// Starts to collect requests that are about to be applied. `None` if the engine is local, and so gains
     /// nothing.

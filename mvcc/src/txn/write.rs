@@ -71,6 +71,12 @@ pub struct WriteTxn<'a> {
     work: Work<'static>,
 }
 
+impl std::fmt::Debug for WriteTxn<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("WriteTxn").finish_non_exhaustive()
+    }
+}
+
 impl<'a> WriteTxn<'a> {
     pub(super) fn new(shared: &'a Shared, step: &'a Step<'a>, leases: &'a mut dyn LeaseBinding) -> Self {
         WriteTxn {

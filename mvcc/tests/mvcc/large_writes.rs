@@ -146,7 +146,12 @@ fn a_large_deletion_is_applied_without_its_previous_values() {
     );
     let mut compaction = world.store.compact(&world.store.buffer().begin(), world.store.revision()).unwrap();
     compaction.run_batch(10_000).unwrap();
-    assert!(!deferred.try_complete(&mut response, Budget::of_records(10)).unwrap());
+    assert!(
+        Budget::of_records(10)
+            .attempt(|work| deferred.complete_with(&mut response.clone(), work))
+            .unwrap()
+            .is_none()
+    );
     deferred.complete(&mut response, &|| {}).unwrap();
     assert_eq!(Ok(response), expected);
 }
