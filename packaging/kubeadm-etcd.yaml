@@ -1,5 +1,5 @@
 # /etc/kubernetes/manifests/etcd.yaml for a first control-plane node: replace NODE_NAME, NODE_IP and VERSION, which is oxetcd's.
-# On an existing node, patch the manifest that is there instead (docs/moving.md).
+# On an existing node, patch the manifest that is there instead (docs/kubernetes.md).
 apiVersion: v1
 kind: Pod
 metadata:

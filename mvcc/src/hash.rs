@@ -15,7 +15,7 @@ use crate::{
     store::{self, Shared, recent_hashes::HashPair},
 };
 use oxetcd_api::Revision;
-use oxetcd_limits::{CodePath, Limit};
+use oxetcd_hooks::{CodePath, Limit};
 use oxetcd_storage::{
     Buffer, Durability, Table,
     internal::checksum::{RecordSum, Tally},

@@ -65,7 +65,7 @@ defragmentation:
   freePercent: 50
   freeMegabytes: 100
 
-# Continuous backups (docs/archive.md), to either an object store or a volume.
+# Continuous backups (docs/recovery.md), to either an object store or a volume.
 archive:
   # s3://BUCKET/PREFIX, gs://, az:// or https://
   url: ""

@@ -138,7 +138,7 @@ fn log_and_run(
 
 async fn member(config: Config) -> Result<(), ProgramError> {
     #[cfg(feature = "failpoints")]
-    oxetcd_failpoints::start_from_environment().map_err(ProgramError::Failpoints)?;
+    oxetcd_hooks::failpoints::start_from_environment().map_err(ProgramError::Failpoints)?;
     let mut signals = Signals::new()?;
     loop {
         let member = tokio::select! {

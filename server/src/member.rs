@@ -246,7 +246,7 @@ impl Member {
             let serving = serve(listener, port, limits, self.closing.clone());
             self.servers.spawn(self.running.essential("client-listener", serving));
         }
-        // Scripts wait for both lines: see docs/logs.md.
+        // Scripts wait for both lines: see docs/monitoring.md.
         tracing::info!(
             service = "",
             status = "SERVING",

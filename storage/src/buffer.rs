@@ -396,10 +396,10 @@ impl Buffer {
         // that the failed attempt has committed are deletions, which are harmless to repeat.
         let has_retried = self.commit_sealed(durability)?;
         #[cfg(feature = "failpoints")]
-        oxetcd_failpoints::hit("beforeStartDBTxn");
+        oxetcd_hooks::failpoints::hit("beforeStartDBTxn");
         self.seal()?;
         #[cfg(feature = "failpoints")]
-        oxetcd_failpoints::hit("afterStartDBTxn");
+        oxetcd_hooks::failpoints::hit("afterStartDBTxn");
         let has_committed = self.commit_sealed(durability)? || has_retried;
         // If there was nothing to commit, the engine may still hold earlier commits that are not synced. The
         // caller may release its WAL once this returns, so those must be synced now.
@@ -420,7 +420,7 @@ impl Buffer {
         let timer = self.observer.get().map(|observer| (observer, Instant::now()));
         let change = self.checksum().map(|_| sealed.checksum_change(&*self.engine)).transpose()?;
         #[cfg(feature = "failpoints")]
-        oxetcd_failpoints::hit("beforeCommit");
+        oxetcd_hooks::failpoints::hit("beforeCommit");
         if self.commits_in_pieces.load(Ordering::Relaxed) {
             commit_in_pieces(&sealed.to_batch(), &|piece| self.engine.commit(piece, durability))?;
         } else {
@@ -432,7 +432,7 @@ impl Buffer {
         // A synced commit makes all earlier commits durable too.
         self.needs_sync.store(durability == Durability::Buffered, Ordering::Relaxed);
         #[cfg(feature = "failpoints")]
-        oxetcd_failpoints::hit("afterCommit");
+        oxetcd_hooks::failpoints::hit("afterCommit");
         if let Some((observer, began)) = timer {
             observer(began.elapsed());
         }
@@ -489,7 +489,7 @@ impl Buffer {
     pub fn defragment(&self) -> Result<()> {
         self.commit(Durability::Synced)?;
         #[cfg(feature = "failpoints")]
-        oxetcd_failpoints::hit("defragBeforeCopy");
+        oxetcd_hooks::failpoints::hit("defragBeforeCopy");
         self.engine.defragment()
     }
 

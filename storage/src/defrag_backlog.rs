@@ -9,7 +9,7 @@
 //! or no room on its disk, commits wait whenever the memory limit is reached, until the next round begins.
 
 use crate::{Batch, Op, Result, defrag_spool::DefragSpool};
-use oxetcd_limits::{CodePath, Limit};
+use oxetcd_hooks::{CodePath, Limit};
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use std::{io, path::PathBuf};
 

@@ -9,7 +9,7 @@
 //! last close.
 
 use crate::file_lease;
-use oxetcd_limits::{CodePath, Limit};
+use oxetcd_hooks::{CodePath, Limit};
 use std::{
     fs::{self, File, OpenOptions},
     io,

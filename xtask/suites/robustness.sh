@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# robustness.sh PROGRAMS OUT ROUNDS [PATTERN]: etcd's robustness suite, in a network namespace of its own. See docs/suites.md.
+# robustness.sh PROGRAMS OUT ROUNDS [PATTERN]: etcd's robustness suite, in a network namespace of its own. See docs/contributing/suites.md.
 set -euo pipefail
 programs=$(realpath "${1:?folder of programs}") out=$(realpath -m "${2:?folder for results}")
 suite=$(realpath "${SUITES:?folder of robustness.test}/robustness.test")

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Runs etcd's black-box suites against the programs in a folder; see docs/suites.md.
+# Runs etcd's black-box suites against the programs in a folder; see docs/contributing/suites.md.
 #
 #   SUITES=FOLDER REFERENCE=FOLDER xtask/suites/run.sh PROGRAMS OUTDIR [--failed | SUITE/TEST ...]
 #

@@ -1,4 +1,4 @@
-//! Named connection settings, as described in docs/contexts.md.
+//! Named connection settings, as described in docs/cluster.md.
 //!
 //! covers: etcdctl --context
 

@@ -10,7 +10,7 @@
 //! is gone: only a new leader may extend it.
 //!
 //! [`users`] has the contest through the Lock and Election services, with authentication.
-//! `docs/test-variables.md` has the settings of both.
+//! `cargo xtask contend --help` has the settings of both.
 
 mod board;
 mod contender;

@@ -1,4 +1,4 @@
-//! The first test of the repository's README, which shows all of this file below this header.
+//! The first test of SIMULATION.md, which shows all of this file below this header.
 
 use oxetcd_api::etcdserverpb::{Compare, PutRequest, RangeRequest, TxnRequest};
 use oxetcd_concurrency::{ErrorKind, Kv, simulation::Simulation};

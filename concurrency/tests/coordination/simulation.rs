@@ -320,7 +320,7 @@ fn different_seeds_give_different_interleavings() {
 }
 
 #[test]
-fn the_readme_shows_the_first_test() {
+fn the_guide_shows_the_first_test() {
     let (_header, code) = include_str!("first_test.rs").split_once("use ").unwrap();
-    assert!(include_str!("../../../README.md").contains(code));
+    assert!(include_str!("../../SIMULATION.md").contains(code));
 }

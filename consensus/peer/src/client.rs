@@ -1,4 +1,7 @@
 //! The HTTP/1.1 client: connections, requests and their errors.
+//!
+//! It does not use hyper's connection pool, because it must close a socket in the middle of a write to a
+//! frozen peer, and must report whether a failed request may have arrived.
 
 use crate::{
     common::Common,

@@ -10,7 +10,7 @@ use super::error::{WalError, io_error};
 use super::index::{LogIndex, Run};
 use crate::disk::{Disk, Open};
 use crate::pb::raftpb::Entry;
-use oxetcd_limits::CodePath;
+use oxetcd_hooks::CodePath;
 
 /// The entries of a log, read on demand.
 ///

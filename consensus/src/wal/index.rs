@@ -11,7 +11,7 @@
 use std::collections::VecDeque;
 
 use super::name::SegmentName;
-use oxetcd_limits::Limit;
+use oxetcd_hooks::Limit;
 
 /// A run ends at this size. Reading an entry begins at the start of its run.
 const RUN_BYTES: u64 = 256 << 10;

@@ -52,7 +52,7 @@ use segments::Segments;
 
 use crate::disk::DiskFile;
 use crate::pb::{raftpb, walpb};
-use oxetcd_limits::{CodePath, Limit};
+use oxetcd_hooks::{CodePath, Limit};
 
 /// Buffered records beyond this size are written even without a sync.
 const UNSYNCED_BYTES: usize = 1 << 20;

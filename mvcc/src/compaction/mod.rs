@@ -63,6 +63,12 @@ pub struct Compaction {
     done: bool,
 }
 
+impl std::fmt::Debug for Compaction {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Compaction").field("revision", &self.revision).finish_non_exhaustive()
+    }
+}
+
 impl Store {
     /// Schedules a compaction at `revision`: reads below it fail with [`Error::Compacted`] from now on. The
     /// caller runs the returned compactions in the order in which they were scheduled.
@@ -82,10 +88,10 @@ impl Store {
         let scheduled = marks::read(step.buffer(), marks::SCHEDULED)?;
         let idle = scheduled == marks::read(step.buffer(), marks::FINISHED)?;
         #[cfg(feature = "failpoints")]
-        oxetcd_failpoints::hit("compactBeforeCommitScheduledCompact");
+        oxetcd_hooks::failpoints::hit("compactBeforeCommitScheduledCompact");
         marks::write(step, marks::SCHEDULED, revision);
         #[cfg(feature = "failpoints")]
-        oxetcd_failpoints::hit("compactAfterCommitScheduledCompact");
+        oxetcd_hooks::failpoints::hit("compactAfterCommitScheduledCompact");
         self.shared.pins.compact(revision);
         Ok(Compaction::new(self.shared.clone(), revision, previous, idle))
     }
@@ -153,14 +159,14 @@ impl Compaction {
         let more = if self.walks_index { self.remove_by_index(limit) } else { self.remove_by_scan(limit)? };
         if more {
             #[cfg(feature = "failpoints")]
-            oxetcd_failpoints::hit("compactAfterCommitBatch");
+            oxetcd_hooks::failpoints::hit("compactAfterCommitBatch");
             return Ok(Progress::More);
         }
         #[cfg(feature = "failpoints")]
-        oxetcd_failpoints::hit("compactBeforeSetFinishedCompact");
+        oxetcd_hooks::failpoints::hit("compactBeforeSetFinishedCompact");
         self.mark_finished()?;
         #[cfg(feature = "failpoints")]
-        oxetcd_failpoints::hit("compactAfterSetFinishedCompact");
+        oxetcd_hooks::failpoints::hit("compactAfterSetFinishedCompact");
         if let Some(hasher) = self.hasher.as_ref().filter(|_| self.is_hash_comparable) {
             shared.hashes.add(hasher.finish());
         }
@@ -217,7 +223,7 @@ impl Compaction {
             Ok(ControlFlow::Continue(()))
         })?;
         #[cfg(feature = "failpoints")]
-        oxetcd_failpoints::hit("compactBeforeCommitBatch");
+        oxetcd_hooks::failpoints::hit("compactBeforeCommitBatch");
         self.removed += removed.len() as u64;
         // Small chunks keep the index lock and each step short, because writes wait for both. The index is
         // pruned first, so that it never names a deleted record.

@@ -15,7 +15,7 @@
 use super::STEP_RECORDS;
 use crate::{index::version_log::Entry, store::Shared};
 use oxetcd_api::Revision;
-use oxetcd_limits::{CodePath, Limit};
+use oxetcd_hooks::{CodePath, Limit};
 use oxetcd_storage::Table;
 use std::{
     cmp::Reverse,

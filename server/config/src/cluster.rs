@@ -6,9 +6,10 @@ use crate::{
     settings::Settings,
     url::{Url, join},
 };
-use oxetcd_discovery::{Security, Service};
+use oxetcd_tls::TlsOptions;
 use std::{
     collections::{BTreeMap, BTreeSet},
+    fmt,
     net::UdpSocket,
     time::Duration,
 };
@@ -54,34 +55,73 @@ pub enum ClusterState {
 #[non_exhaustive]
 pub struct Discovery {
     /// A discovery service and the cluster's token.
-    pub service: Option<Service>,
+    pub service: Option<DiscoveryService>,
     /// DNS domain with SRV records.
     pub srv: String,
     /// Suffix of the SRV service name.
     pub srv_name: String,
 }
 
+/// A discovery service, and a cluster's token in it.
+#[derive(Clone, PartialEq, Eq)]
+pub struct DiscoveryService {
+    /// Client endpoints of the service.
+    pub endpoints: Vec<String>,
+    /// The new cluster's token; it must not be reused.
+    pub token: String,
+    /// Timeout of a request.
+    pub request_timeout: Duration,
+    /// Timeout for connecting and authenticating.
+    pub dial_timeout: Duration,
+    /// Idle time before a keepalive ping; zero disables pings.
+    pub keep_alive_time: Duration,
+    /// Timeout of a keepalive ping.
+    pub keep_alive_timeout: Duration,
+    /// User, as `name` or `name:password`; empty disables authentication.
+    pub user: String,
+    /// The user's password.
+    pub password: String,
+    /// As in etcd, setting any of its files enables TLS, regardless of `insecure_transport`.
+    pub tls: TlsOptions,
+    /// Whether to connect without TLS when no file is set.
+    pub insecure_transport: bool,
+}
+
+impl fmt::Debug for DiscoveryService {
+    /// Omits the credentials.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("DiscoveryService")
+            .field("endpoints", &self.endpoints)
+            .field("token", &self.token)
+            .field("tls", &self.tls)
+            .field("insecure_transport", &self.insecure_transport)
+            .finish_non_exhaustive()
+    }
+}
+
 impl Discovery {
     fn of(settings: &Settings) -> Self {
         let text = |name: &str| settings.text(name).to_owned();
         let wait = |name: &str| settings.duration(name).wait();
-        let service = || Service {
+        let service = || DiscoveryService {
+            endpoints: settings.list("discovery-endpoints").to_vec(),
+            token: text("discovery-token"),
             request_timeout: wait("discovery-request-timeout"),
             dial_timeout: wait("discovery-dial-timeout"),
             keep_alive_time: wait("discovery-keepalive-time"),
             keep_alive_timeout: wait("discovery-keepalive-timeout"),
             user: text("discovery-user"),
             password: text("discovery-password"),
-            security: Security {
+            tls: TlsOptions {
                 cert_file: settings.path("discovery-cert"),
                 key_file: settings.path("discovery-key"),
                 trusted_ca_file: settings.path("discovery-cacert"),
-                // In etcd, skipping verification implies TLS.
-                insecure_transport: settings.bool("discovery-insecure-transport")
-                    && !settings.bool("discovery-insecure-skip-tls-verify"),
                 insecure_skip_verify: settings.bool("discovery-insecure-skip-tls-verify"),
+                ..TlsOptions::default()
             },
-            ..Service::new(settings.list("discovery-endpoints").iter().cloned(), text("discovery-token"))
+            // In etcd, skipping verification implies TLS.
+            insecure_transport: settings.bool("discovery-insecure-transport")
+                && !settings.bool("discovery-insecure-skip-tls-verify"),
         };
         Discovery {
             service: (!settings.list("discovery-endpoints").is_empty()).then(service),

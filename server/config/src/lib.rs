@@ -58,7 +58,7 @@ mod url;
 mod value;
 mod yaml;
 
-pub use cluster::{ClusterConfig, ClusterState, Discovery, bootstrap_members};
+pub use cluster::{ClusterConfig, ClusterState, Discovery, DiscoveryService, bootstrap_members};
 pub use cluster_error::{ClusterError, UrlMismatch};
 pub use datastore::{DatastoreConfig, DatastoreEndpoint};
 pub use error::ConfigError;

@@ -6,7 +6,7 @@ use std::path::Path;
 /// The directory of the database, relative to the data directory.
 const SNAP_DIR: &str = "member/snap";
 
-/// How to replace member `id`, with and without a quorum. docs/recovery.md has the same steps.
+/// How to replace member `id`, with and without a quorum. The manual has the same steps.
 pub(crate) fn replace_member(id: u64) -> String {
     format!(
         "Move its data dir aside and keep it. If the other members have a quorum, run `etcdctl member remove {id:x}` \

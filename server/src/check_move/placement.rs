@@ -23,7 +23,7 @@ pub(super) fn examine(member: &MemberDirs, config: &Config, process: Option<&Pro
     if let Some(path) = missing_database(member, config).or_else(|| replaced_data(member, process?)) {
         add(
             format!("a restart would not find the running member's data at {}", path.display()),
-            "Do not restart the member, and save a backup. Correct its settings if they have changed. If its files were deleted, replace it: see docs/recovery.md.",
+            "Do not restart the member, and save a backup. Correct its settings if they have changed. If its files were deleted, replace it: see docs/operations.md.",
         );
     }
     // The copy is opened on another file system, so it shows nothing of this.

@@ -17,7 +17,8 @@ const LIVEZ: &[&str] = &["serializable_read"];
 const PROBE_TIMEOUT: Duration = Duration::from_secs(4);
 const READYZ: &[&str] =
     &["data_corruption", "serializable_read", "linearizable_read", "non_learner", REACHED];
-/// The check that only members with autopilot have.
+/// The check that only members with autopilot have. It passes once this member and the voters that have
+/// dialed it at its listed peer URLs make a quorum, so a cluster's only member always passes.
 const REACHED: &str = "reached_by_peers";
 
 /// The decoded values of the query parameter `name`. As in Go, pairs with a `;` or an invalid escape are

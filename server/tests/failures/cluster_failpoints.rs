@@ -24,8 +24,9 @@ async fn a_crash_anywhere_in_a_snapshots_installation_loses_nothing() {
     let mut cluster =
         Cluster::start_limited(3, "small", &[LONG_ELECTION_TIMEOUT, "--snapshot-catchup-entries=5"]).await;
     let load = cluster.paced_load(Duration::from_millis(50));
-    for point in
-        oxetcd_failpoints::NAMES.iter().filter(|name| name.contains("Snap") || name.contains("WALRelease"))
+    for point in oxetcd_hooks::failpoints::NAMES
+        .iter()
+        .filter(|name| name.contains("Snap") || name.contains("WALRelease"))
     {
         let leader = cluster.leader().await;
         let follower = cluster.others(&[leader])[0];

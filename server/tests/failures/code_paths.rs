@@ -13,7 +13,7 @@ use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
 use oxetcd_api::etcdserverpb::{DefragmentRequest, PutRequest, RangeRequest, RangeResponse, TxnRequest};
 use oxetcd_grpc::etcdserverpb::kv_client::KvClient;
-use oxetcd_limits::CodePath::{self, *};
+use oxetcd_hooks::CodePath::{self, *};
 use prost::Message;
 use std::time::Instant;
 use tempfile::TempDir;

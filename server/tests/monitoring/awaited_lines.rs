@@ -1,4 +1,4 @@
-//! The log lines that entry points, test libraries and alerts wait for: see docs/logs.md.
+//! The log lines that entry points, test libraries and alerts wait for: see docs/monitoring.md.
 
 use crate::harness::{
     ask,

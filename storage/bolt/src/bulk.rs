@@ -16,7 +16,7 @@
 
 use crate::{ExportError, Layout, Plan, Result, Writer};
 use bytes::Bytes;
-use oxetcd_limits::{CodePath, Limit};
+use oxetcd_hooks::{CodePath, Limit};
 use oxetcd_storage::{Batch, Durability, Engine, Table};
 use std::{io::Write, ops::ControlFlow};
 

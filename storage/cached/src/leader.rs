@@ -16,7 +16,7 @@ use crate::{Fence, Flush, Progress, Reader, Record, Status, format, shared::Shar
 use hashbrown::HashMap;
 use oxetcd_api::Revision;
 use oxetcd_datastore::StoreError;
-use oxetcd_limits::{CodePath, Limit};
+use oxetcd_hooks::{CodePath, Limit};
 use std::{
     sync::Arc,
     time::{Duration, Instant},

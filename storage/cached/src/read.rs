@@ -4,7 +4,7 @@
 use crate::{Error, format::Data, shared::Shared};
 use hashbrown::HashMap;
 use oxetcd_api::Revision;
-use oxetcd_limits::Limit;
+use oxetcd_hooks::Limit;
 use std::ops::ControlFlow;
 
 /// The most records per call to the database.

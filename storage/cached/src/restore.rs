@@ -8,7 +8,7 @@ use crate::{
 };
 use bytes::Bytes;
 use oxetcd_api::Revision;
-use oxetcd_limits::Limit;
+use oxetcd_hooks::Limit;
 use oxetcd_storage::{Op, Table};
 use std::{collections::BTreeMap, time::Duration};
 

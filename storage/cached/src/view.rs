@@ -15,7 +15,7 @@ use crate::{
     shared::Shared,
 };
 use oxetcd_api::Revision;
-use oxetcd_limits::{CodePath, Limit};
+use oxetcd_hooks::{CodePath, Limit};
 use oxetcd_storage::{Checkpoint, Result, Table, Visit, VisitMetadata};
 use std::{
     ops::{ControlFlow, Range},

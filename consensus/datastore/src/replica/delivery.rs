@@ -18,7 +18,7 @@
 
 use super::{Call, Output, ReadCall, Replica, Stop};
 use crate::{Batch, Evidence, Head, Position, store::extends};
-use oxetcd_limits::{CodePath, Limit};
+use oxetcd_hooks::{CodePath, Limit};
 use std::collections::VecDeque;
 
 /// Delivery pauses while this many bytes or entries are not applied.

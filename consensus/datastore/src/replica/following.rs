@@ -1,5 +1,5 @@
 //! A follower: it tracks the leader, and claims the next term when the head has not changed for an election
-//! timeout, or longer on a slow database (see `pace`).
+//! timeout, or longer on a slow database (see `Pace`).
 //!
 //! The *head* is the row that every write updates, and its *beat* is a counter that every write raises. The
 //! election timer restarts when the follower *observes* a new term or beat. It does not restart on every
@@ -9,7 +9,7 @@
 
 use super::{Call, Output, Replica, WriteCall, delivery::BatchTerm, optional_id, reads::Round};
 use crate::{Claim, Commit, Evidence, Head, Message, entry::mix};
-use oxetcd_limits::Limit;
+use oxetcd_hooks::Limit;
 use std::time::Duration;
 
 /// A follower acknowledges at least once per this many bytes.

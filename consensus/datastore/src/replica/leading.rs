@@ -6,7 +6,7 @@
 //!
 //! A new leader first appends an empty entry. Once that append is confirmed, the term is *established* and
 //! the leader *serves*. An idle leader appends empty batches, which raise the beat and so keep the followers
-//! from claiming the next term. A leader that has had no confirmed write for the write timeout (see `pace`)
+//! from claiming the next term. A leader that has had no confirmed write for the write timeout (see `Pace`)
 //! is *stalled*. It stops serving, and ends its term even if the append succeeds after all. Clients could not
 //! renew their leases during the stall, and a new term renews all leases.
 //!
@@ -23,7 +23,7 @@ use super::{
 };
 use crate::{Batch, Commit, Entry, Evidence, Head, Message, Position};
 use bytes::Bytes;
-use oxetcd_limits::{CodePath, Limit};
+use oxetcd_hooks::{CodePath, Limit};
 use std::{collections::BTreeMap, time::Duration};
 
 /// A follower with this many unacknowledged bytes gets only positions, and reads the entries from the

@@ -32,7 +32,7 @@
 //! | `following` | who the leader is, and when to claim a term |
 //! | `delivery` | which rows are durable, and may go to the state machine |
 //! | `proposals`, `reads` | how long requests wait, and where they go |
-//! | `pace` | how long a write may take before the database counts as down |
+//! | this one, with `Pace` | how long a write may take before the database counts as down |
 //! | `recovery` | whether a server is merely stale, or the database has lost commits |
 //! | `registrations`, `attachment` | whose messages count, and when a leader gives way to a better connected member |
 

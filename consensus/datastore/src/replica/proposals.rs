@@ -8,7 +8,7 @@
 
 use super::{Output, Replica};
 use crate::{Entry, Message};
-use oxetcd_limits::{CodePath, Limit};
+use oxetcd_hooks::{CodePath, Limit};
 use std::{
     collections::{BTreeMap, VecDeque},
     time::Duration,

@@ -10,7 +10,7 @@ use http::{Request, StatusCode};
 use http_body::Body;
 use http_body_util::BodyExt;
 use oxetcd_consensus::raftpb::{Message, MessageType};
-use oxetcd_limits::{CodePath, Limit};
+use oxetcd_hooks::{CodePath, Limit};
 use std::{
     fmt, io,
     path::{Path, PathBuf},

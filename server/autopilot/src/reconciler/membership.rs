@@ -15,7 +15,7 @@
 
 use super::{Action, Limits, Round, health::Health};
 use crate::{Answer, Hold, Listed, Report};
-use oxetcd_limits::Timer;
+use oxetcd_hooks::Timer;
 use std::time::Duration;
 
 /// How long a member must be healthy to be promoted, or to count towards the cluster's size.

@@ -186,7 +186,7 @@ fn config_file_keeps_default_advertise_urls() {
 #[test]
 fn skipping_verification_of_the_discovery_service_turns_tls_on() {
     let flags = ["--discovery-endpoints=x:1", "--discovery-token=t", "--discovery-insecure-skip-tls-verify"];
-    assert!(!good(&flags).cluster.discovery.service.expect("a service is named").security.insecure_transport);
+    assert!(!good(&flags).cluster.discovery.service.expect("a service is named").insecure_transport);
 }
 
 #[test]

@@ -84,7 +84,7 @@ async function overview(defragmenting, reload) {
     table(["Alarm", "Member", ""], alarmRows, status.leader ? "No alarms." : "No alarms are known here."),
     note(
       "The manual in oxetcd's source tree explains this console in ",
-      code("docs/console.md"),
+      code("docs/keys.md"),
       ", and error messages in ",
       code("docs/troubleshooting.md"),
       ".",

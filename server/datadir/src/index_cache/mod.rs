@@ -18,7 +18,7 @@ use crate::{
 };
 use file::{SPARE_BYTES, SegmentEnd, SegmentWriter};
 use oxetcd_api::LeaseId;
-use oxetcd_limits::CodePath;
+use oxetcd_hooks::CodePath;
 use oxetcd_mvcc::{
     Compaction, Error, Store,
     internal::{

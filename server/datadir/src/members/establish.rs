@@ -10,6 +10,9 @@
 //! * etcd 3.5 and older read both halves from the `.snap` file and the log after it.
 //! * etcd 3.6 reads the list from the database, and the configuration as 3.5 does.
 //! * etcd 3.7 reads the list from the database, and derives the configuration from it.
+//!
+//! If a directory from the `backup` command of etcd 3.5 has no raft snapshot, nothing ties its database to
+//! its WAL. A mix of the files of two such backups goes unnoticed, as in etcd.
 
 use super::{EstablishError, Membership, RaftFiles, Refusal, Replayed, Roles, replay::BOOTSTRAP_TERM};
 use crate::encode_state;

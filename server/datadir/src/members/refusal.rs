@@ -1,4 +1,4 @@
-//! Why a data directory of etcd is not taken over. docs/moving.md has the same recovery steps.
+//! Why a data directory of etcd is not taken over.
 
 use super::Mismatch;
 use crate::DatadirError;

@@ -53,5 +53,5 @@ fn ahead(cluster: &Cluster, report: &mut Report) {
         .note("List the histories at that URL:")
         .note("etcdutl archive list URL")
         .note("If data is missing, stop the clients, and restore the earlier history with etcdutl archive restore --history.")
-        .note("If all is as intended, give the cluster a new --archive-url, or delete that history as docs/archive.md says.");
+        .note("If all is as intended, give the cluster a new --archive-url, or delete that history as docs/recovery.md says.");
 }

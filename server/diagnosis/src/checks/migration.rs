@@ -184,6 +184,6 @@ fn hashes(cluster: &Cluster, survey: &Survey, report: &mut Report) {
             .finding(Critical, "hash-mismatch", "Members hold different data. oxetcd would refuse to start, or stop all writes.")
             .evidence(format!("{} has hash {} at revision {}", node.name(), hash.value, hash.span.1))
             .note("Save a snapshot of each side: the majority can be the wrong one. Then replace the members of the other")
-            .note("side before you migrate any: see \"Replace a member\" in docs/recovery.md.");
+            .note("side before you migrate any: see \"Replace a member\" in docs/operations.md.");
     }
 }

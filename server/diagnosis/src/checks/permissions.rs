@@ -119,6 +119,6 @@ fn v2_clients(cluster: &Cluster, survey: &Survey, report: &mut Report) {
         report
             .finding(severity, "v2-users", "With v3 authentication enabled, oxetcd refuses v2 clients that have no user.")
             .evidence(format!("{} {verb} the v2 API", node.name()))
-            .note("Enable v2 authentication, and give each v2 client the same user in both APIs: see docs/v2.md.");
+            .note("Enable v2 authentication, and give each v2 client the same user in both APIs: see docs/proxies.md.");
     }
 }

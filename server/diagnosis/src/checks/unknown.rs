@@ -100,7 +100,7 @@ fn unlisted_endpoint(cluster: &Cluster, problem: String, report: &mut Report) {
     }
     finding
         .note("A member that was removed, or dropped by --force-new-cluster, cannot return with its data. Keep its data")
-        .note("directory, and add it again with an empty one: see \"Grow back to three members\" in docs/recovery.md.");
+        .note("directory, and add it again with an empty one: see \"Add a member\" in docs/operations.md.");
     if cluster.voters().count() == 1 {
         finding
             .note("Until then the cluster has one voter, and survives no failure. If that voter was started with")

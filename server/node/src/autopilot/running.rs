@@ -15,7 +15,7 @@ use crate::{
 use futures::future::join_all;
 use oxetcd_autopilot::{Action, Answer, Limits, NoPlace, Progress, Reconciler, Report, Round, Running};
 use oxetcd_config::{Config, Url};
-use oxetcd_limits::Timer;
+use oxetcd_hooks::Timer;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::atomic::Ordering,

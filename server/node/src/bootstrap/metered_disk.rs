@@ -79,7 +79,7 @@ impl Disk for MeteredDisk {
 impl MeteredFile {
     fn hit_if_wal(&self, point: &str) {
         if matches!(self.times, DiskTimes::Wal { .. }) {
-            oxetcd_failpoints::hit(point);
+            oxetcd_hooks::failpoints::hit(point);
         }
     }
 }

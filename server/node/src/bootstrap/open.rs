@@ -38,8 +38,8 @@ use oxetcd_datadir::{
     DatadirError, EngineDir, EngineOptions, Finding, Marker, checksum_file, index_cache::IndexCache,
     members::Established,
 };
+use oxetcd_hooks::Limit;
 use oxetcd_lease::LeaseConfig;
-use oxetcd_limits::Limit;
 use oxetcd_machine::{Failure, Machine, Member, meta};
 use oxetcd_metrics::Metrics;
 use oxetcd_mvcc::Compaction;

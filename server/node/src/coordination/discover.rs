@@ -3,10 +3,12 @@
 //! A member without data either registers with a discovery service and waits for the others, or looks up a
 //! domain's SRV records. The result replaces `--initial-cluster`, so the rest of startup is the same.
 
-use super::join::has_log;
+use super::{
+    discovery_service::{self, DiscoveryError},
+    join::has_log,
+};
 use crate::{FatalError, MembershipError};
-use oxetcd_config::{ClusterState, Config, Url};
-use oxetcd_discovery::{DiscoveryError, Service};
+use oxetcd_config::{ClusterState, Config, DiscoveryService, Url};
 use oxetcd_dns::{Resolver, members, service};
 
 /// Fills in the initial members by discovery. Returns `config` unchanged if the member has data or
@@ -59,13 +61,13 @@ async fn by_dns(config: &Config) -> Result<String, FatalError> {
     Ok(found.join(","))
 }
 
-async fn register(config: &Config, service: &Service) -> Result<String, FatalError> {
+async fn register(config: &Config, service: &DiscoveryService) -> Result<String, FatalError> {
     let mut urls: Vec<String> = config.cluster.advertise_peer.iter().map(Url::to_string).collect();
     urls.sort();
     let id = oxetcd_datadir::member_id(&urls, &service.token);
     let name = &config.member.name;
     let member: Vec<String> = urls.iter().map(|url| format!("{name}={url}")).collect();
-    match oxetcd_discovery::join(service, id, &member.join(",")).await {
+    match discovery_service::join(service, id, &member.join(",")).await {
         Ok(cluster) => {
             tracing::info!(cluster, "discovery joined cluster successfully");
             Ok(cluster)

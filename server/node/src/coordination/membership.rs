@@ -19,7 +19,7 @@ use crate::{
 use http::{HeaderValue, StatusCode, header};
 use oxetcd_api::internal::limits;
 use oxetcd_config::Url;
-use oxetcd_limits::Timer;
+use oxetcd_hooks::Timer;
 use oxetcd_machine::{Member, MemberChange, Response};
 use parking_lot::Mutex;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};

@@ -3,6 +3,7 @@
 pub(crate) mod contact;
 pub(crate) mod data_loss;
 pub(crate) mod discover;
+pub(crate) mod discovery_service;
 pub(crate) mod downgrade;
 pub(crate) mod enrol;
 pub(crate) mod join;

@@ -1,8 +1,8 @@
 //! Errors in a member's relation to its cluster.
 
 use crate::advice::{finding_path, marker_path, replace_member};
+use crate::coordination::discovery_service::DiscoveryError;
 use oxetcd_datadir::{Finding, Marker};
-use oxetcd_discovery::DiscoveryError;
 use oxetcd_dns::MembersError;
 
 /// Why a member cannot take part in its cluster.
@@ -114,7 +114,7 @@ pub enum MembershipError {
 pub enum EarlierData {
     #[error(
         "the archive holds a cluster's data. If other members still run, check the way to them. Otherwise restore \
-         it with `etcdutl archive restore`, as in docs/archive.md"
+         it with `etcdutl archive restore`, as in docs/recovery.md"
     )]
     Archive,
     #[error(

@@ -20,7 +20,7 @@ use oxetcd_api::etcdserverpb::{
     RangeRequest, ResponseHeader, TxnRequest, TxnResponse, request_op::Request, response_op::Response,
 };
 use oxetcd_auth::Caller;
-use oxetcd_limits::{CodePath, Limit};
+use oxetcd_hooks::{CodePath, Limit};
 use oxetcd_machine::Machine;
 use oxetcd_metrics::{Metrics, Op};
 use oxetcd_mvcc::{Budget, Store, Work, check};

@@ -22,7 +22,7 @@ use oxetcd_admission::Reservation;
 use oxetcd_api::etcdserverpb::{
     RangeResponse, ResponseHeader, ResponseOp, TxnResponse, response_op::Response,
 };
-use oxetcd_limits::{CodePath, Limit};
+use oxetcd_hooks::{CodePath, Limit};
 use oxetcd_machine::Machine;
 use oxetcd_mvcc::{EncodedKvs, Error as StoreError, PageEnd, RangeReader, RangeResult};
 use oxetcd_storage::internal;

@@ -1,5 +1,5 @@
 //! Sends the clients of a member that cannot serve them to their next endpoint: see
-//! `docs/design/sick-members.md`.
+//! `docs/design/degraded-members.md`.
 //!
 //! A call is *redirected* by failing it with [`Error::Withdrawn`], which its client repeats. So the call must
 //! have had no effect, and must never have one later. Before it is redirected, a call waits briefly for this
@@ -14,8 +14,8 @@ use std::{
 };
 use tokio::{sync::Notify, time::Instant};
 
-/// A call is held for this fraction of its remaining time. Its attempts then outlast a deadline of two
-/// minutes.
+/// A call is held for this fraction of its remaining time. etcd's Go client makes only 100 attempts, which
+/// then outlast a deadline of almost two minutes.
 const HOLDS_PER_DEADLINE: u32 = 20;
 
 /// How many times in a row a connection is redirected when it creates a watcher that needs no stored history.

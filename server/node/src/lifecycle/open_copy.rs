@@ -8,7 +8,7 @@ use crate::{
     startup::boot_options,
 };
 use oxetcd_config::{ClusterState, Config};
-use oxetcd_limits::Limit;
+use oxetcd_hooks::Limit;
 use oxetcd_machine::{Machine, Member};
 use oxetcd_metrics::Metrics;
 use serde::{Deserialize, Serialize};

@@ -136,8 +136,8 @@ impl LogClient {
         // Goes through the log while these failpoints are set. In etcd a sleep there stalls reads too, and
         // its robustness suite relies on that to keep histories checkable.
         #[cfg(feature = "failpoints")]
-        let is_local =
-            is_local && !["raftBeforeSave", "raftAfterSave"].into_iter().any(oxetcd_failpoints::is_set);
+        let is_local = is_local
+            && !["raftBeforeSave", "raftAfterSave"].into_iter().any(oxetcd_hooks::failpoints::is_set);
         if is_local { ReadBarrier::Ready } else { self.log_barrier() }
     }
 

@@ -136,8 +136,8 @@ pub async fn offload_unless_small<T: Send + 'static>(
 /// Evaluates a failpoint without blocking the runtime.
 #[cfg(feature = "failpoints")]
 pub async fn failpoint(name: &'static str) {
-    if oxetcd_failpoints::is_set(name) {
-        on_thread(move || oxetcd_failpoints::hit(name)).await;
+    if oxetcd_hooks::failpoints::is_set(name) {
+        on_thread(move || oxetcd_hooks::failpoints::hit(name)).await;
     }
 }
 

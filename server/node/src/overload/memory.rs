@@ -4,7 +4,7 @@
 //! leaving.
 
 use oxetcd_config::{Config, DatastoreConfig};
-use oxetcd_limits::Limit;
+use oxetcd_hooks::Limit;
 use std::path::{Path, PathBuf};
 
 /// The default is this fraction of the available memory. The rest is for the key index, caches and the

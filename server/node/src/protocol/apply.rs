@@ -116,7 +116,7 @@ pub fn batch<O: BatchObserver>(
             }
         };
         #[cfg(feature = "failpoints")]
-        oxetcd_failpoints::hit("beforeApplyOneEntryNormal");
+        oxetcd_hooks::failpoints::hit("beforeApplyOneEntryNormal");
         // A request that fails on every member alike, such as a put with an unknown lease, is an `outcome`.
         // An error is a local failure: if this member continued, its data would differ from those of its
         // peers.
@@ -145,18 +145,18 @@ pub fn batch<O: BatchObserver>(
         }
     }
     #[cfg(feature = "failpoints")]
-    oxetcd_failpoints::hit("commitBeforePreCommitHook");
+    oxetcd_hooks::failpoints::hit("commitBeforePreCommitHook");
     // This adds the applied index to the step and closes it. Only a closed step can be committed.
     drop(batch);
     #[cfg(feature = "failpoints")]
-    oxetcd_failpoints::hit("commitAfterPreCommitHook");
+    oxetcd_hooks::failpoints::hit("commitAfterPreCommitHook");
     assert!(machine.store().revision() >= revision_before, "applying entries never lowers the revision");
     observer.finish();
     #[cfg(feature = "failpoints")]
-    oxetcd_failpoints::hit("beforeWritebackBuf");
+    oxetcd_hooks::failpoints::hit("beforeWritebackBuf");
     host.set_applied(applied);
     #[cfg(feature = "failpoints")]
-    oxetcd_failpoints::hit("afterWritebackBuf");
+    oxetcd_hooks::failpoints::hit("afterWritebackBuf");
     // Membership changes are answered first. A member that has applied its own removal fails all pending
     // proposals once the waiters for that index are released, and would fail the successful removal too.
     if !changes.is_empty() {

@@ -1,7 +1,7 @@
 //! Failure points around the replica's work, and its sabotage by `OXETCD_SABOTAGE`.
 
 use oxetcd_consensus::{Node, Replica, internal::Sabotage, raftpb::MessageType, replica::Work};
-use oxetcd_failpoints::hit;
+use oxetcd_hooks::failpoints::hit;
 
 /// Triggers, on drop, the failure point that follows a unit of work.
 pub(super) struct After(Option<&'static str>);

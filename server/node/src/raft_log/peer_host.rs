@@ -58,7 +58,11 @@ impl PeerHost for MemberHost {
     fn step(&self, mut message: raftpb::Message) {
         match message.r#type() {
             #[cfg(feature = "failpoints")]
-            MessageType::MsgHeartbeat if oxetcd_failpoints::returned("raftDropHeartbeat").is_some() => return,
+            MessageType::MsgHeartbeat
+                if oxetcd_hooks::failpoints::returned("raftDropHeartbeat").is_some() =>
+            {
+                return;
+            }
             MessageType::MsgApp if self.is_backlogged() => shed(&mut message),
             MessageType::MsgApp => self.metrics.appends.received(message.encoded_len() as u64),
             MessageType::MsgAppResp => self.metrics.appends.confirmed(message.from()),

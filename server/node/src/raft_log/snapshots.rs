@@ -13,7 +13,7 @@ use crate::{
 use bytes::Bytes;
 use oxetcd_consensus::{SnapStore, driver::snapshot_record, raftpb::Snapshot};
 use oxetcd_datadir::Export;
-use oxetcd_limits::{CodePath, Limit};
+use oxetcd_hooks::{CodePath, Limit};
 use oxetcd_metrics::Metrics;
 use oxetcd_storage::Buffer;
 use parking_lot::Mutex;

@@ -175,7 +175,10 @@ fn log_panic(name: &str, panic: &(dyn Any + Send)) {
 /// Lets a test make the task of this name panic.
 #[cfg(feature = "failpoints")]
 fn failpoint(name: &str) {
-    assert!(oxetcd_failpoints::returned("unwindTask").as_deref() != Some(name), "failpoint unwindTask");
+    assert!(
+        oxetcd_hooks::failpoints::returned("unwindTask").as_deref() != Some(name),
+        "failpoint unwindTask"
+    );
 }
 
 #[cfg(not(feature = "failpoints"))]

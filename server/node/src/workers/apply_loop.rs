@@ -28,7 +28,7 @@ use crossbeam_channel::Receiver;
 use oxetcd_api::etcdserverpb::AlarmMember;
 use oxetcd_archive::{Archiver, Batch};
 use oxetcd_auth::AuthStore;
-use oxetcd_limits::{CodePath, Limit};
+use oxetcd_hooks::{CodePath, Limit};
 use oxetcd_machine::{Alarms, AuthChange, Effects, Failure, Kind, Machine, Outcome, meta::Applied};
 use oxetcd_metrics::Metrics;
 use oxetcd_mvcc::Compaction;
@@ -161,7 +161,7 @@ impl ApplyLoop {
             return Ok(());
         }
         #[cfg(feature = "failpoints")]
-        oxetcd_failpoints::hit("applyBeforeOpenSnapshot");
+        oxetcd_hooks::failpoints::hit("applyBeforeOpenSnapshot");
         // The archive is the continuous backup. This member cannot upload the entries that the snapshot
         // replaces, and must note that before any reader sees the new state, or it would report that state as
         // backed up. The note need not be durable, because after a restart the archive counts as unverified.
@@ -171,7 +171,7 @@ impl ApplyLoop {
         let compaction = (self.install)(&self.database, &self.cluster, snapshot)?;
         tracing::info!("applySnapshot: opened snapshot backend");
         #[cfg(feature = "failpoints")]
-        oxetcd_failpoints::hit("applyAfterOpenSnapshot");
+        oxetcd_hooks::failpoints::hit("applyAfterOpenSnapshot");
         let machine = self.database.owned_machine();
         self.sharing.restored();
         self.database.measure();

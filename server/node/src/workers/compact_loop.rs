@@ -16,7 +16,7 @@ use crate::{
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, unbounded};
 use oxetcd_config::Config;
 use oxetcd_datadir::index_cache::IndexCache;
-use oxetcd_limits::{CodePath, Limit};
+use oxetcd_hooks::{CodePath, Limit};
 use oxetcd_machine::Machine;
 use oxetcd_metrics::Metrics;
 use oxetcd_mvcc::{Compaction, Progress};

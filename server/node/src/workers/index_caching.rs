@@ -9,7 +9,7 @@ use crate::{
     tasks::{Shutdown, Tasks},
 };
 use oxetcd_datadir::index_cache::{IndexCache, IndexCacheError, LeaseOf, run_check};
-use oxetcd_limits::{CodePath, Limit};
+use oxetcd_hooks::{CodePath, Limit};
 use oxetcd_mvcc::{Error, Store, internal::index_cache::IndexCheck};
 use std::{
     io,
@@ -145,7 +145,7 @@ fn check_in_background(database: Arc<Database>, tasks: &Tasks, check: IndexCheck
     let work = move || {
         let _reader = reader;
         #[cfg(feature = "failpoints")]
-        oxetcd_failpoints::hit("beforeIndexCacheCheck");
+        oxetcd_hooks::failpoints::hit("beforeIndexCacheCheck");
         background::take_low_priority();
         let began = Instant::now();
         let is_replaced = || !Arc::ptr_eq(database.machine().buffer(), &buffer);

@@ -50,7 +50,7 @@ use bytes::Bytes;
 use edits::Edits;
 use error::{NAME, failed};
 use name::Name;
-use oxetcd_limits::{CodePath, Limit};
+use oxetcd_hooks::{CodePath, Limit};
 use oxetcd_storage::{
     Batch, Checkpoint, DefragBacklog, Durability, Engine, Op, Result, Size, Table, Visit, VisitFound,
     catch_up,
@@ -243,7 +243,7 @@ impl Bolt {
         // The copy has the same records, so the cache of their index stays valid.
         copy.borrow_mut().store.set_token(writer.store.token()).map_err(failed)?;
         #[cfg(feature = "failpoints")]
-        oxetcd_failpoints::hit("defragBeforeRename");
+        oxetcd_hooks::failpoints::hit("defragBeforeRename");
         if !self.name.replace(temporary, &file.locked, &writer.store.file.locked)? {
             // Another engine has taken over the path with newer data, which this copy must not replace.
             return Ok(());
@@ -484,7 +484,7 @@ impl Drop for Bolt {
 
 #[cfg(feature = "failpoints")]
 fn fail_at(point: &str) -> std::io::Result<()> {
-    oxetcd_failpoints::returned(point).map_or(Ok(()), |text| Err(std::io::Error::other(text)))
+    oxetcd_hooks::failpoints::returned(point).map_or(Ok(()), |text| Err(std::io::Error::other(text)))
 }
 
 fn size(meta: Meta, unused_pages: u64) -> Size {

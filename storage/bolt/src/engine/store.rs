@@ -48,7 +48,7 @@ use crate::{
     walk::Root,
 };
 use bytes::Bytes;
-use oxetcd_limits::CodePath;
+use oxetcd_hooks::CodePath;
 use oxetcd_storage::{Durability, Table};
 use std::{collections::BTreeMap, io, ops::ControlFlow, sync::Arc};
 
@@ -258,7 +258,7 @@ impl Store {
         self.check_usable()?;
         let transaction = self.next_transaction()?;
         self.replaced.release(self.durable, views, &mut self.free);
-        if oxetcd_limits::wants_costly_checks() {
+        if oxetcd_hooks::wants_costly_checks() {
             self.audit_pages()?;
         }
         let reader = Reader::at(&self.file.locked, self.meta);

@@ -189,12 +189,12 @@ impl WatchStream {
             let complete = self.frames.as_mut().and_then(Iterator::next).map(|frame| (frame, None));
             if let Some((frame, later)) = complete.or_else(|| self.looked_up.next()) {
                 #[cfg(feature = "failpoints")]
-                if frame.event_count() > 0 && oxetcd_failpoints::is_set("beforeSendWatchResponse") {
+                if frame.event_count() > 0 && oxetcd_hooks::failpoints::is_set("beforeSendWatchResponse") {
                     #[expect(
                         clippy::disallowed_methods,
                         reason = "a member has a multi-threaded runtime of its own"
                     )]
-                    tokio::task::block_in_place(|| oxetcd_failpoints::hit("beforeSendWatchResponse"));
+                    tokio::task::block_in_place(|| oxetcd_hooks::failpoints::hit("beforeSendWatchResponse"));
                 }
                 self.meter.begin(MessageKind::of(&frame), now);
                 return Poll::Ready(Some(Ok((frame, later))));

@@ -2,7 +2,7 @@
 //! another member.
 //!
 //! etcd never ends a stream for this reason, so a stream stays if the move could harm any of its watchers:
-//! see `docs/design/sick-members.md`.
+//! see `docs/design/degraded-members.md`.
 
 use super::Session;
 use crate::{

@@ -3,7 +3,7 @@
 //!
 //! It has a thread of its own and no runtime, so it responds while the member sleeps.
 
-use crate::{
+use super::{
     registry::{CONTROL, NAMES, SETTINGS, remove, set, set_all},
     report,
 };

@@ -1,5 +1,5 @@
 //! The term `panic`, which ends the process, and so runs in a child.
-#![cfg(unix)]
+#![cfg(all(unix, feature = "failpoints"))]
 
 use std::{
     env, io,
@@ -14,8 +14,8 @@ const SETTINGS: &str = "GOFAIL_FAILPOINTS";
 #[test]
 fn the_message_is_one_write() -> io::Result<()> {
     if env::var_os(SETTINGS).is_some() {
-        oxetcd_failpoints::start_from_environment()?;
-        oxetcd_failpoints::hit(POINT);
+        oxetcd_hooks::failpoints::start_from_environment()?;
+        oxetcd_hooks::failpoints::hit(POINT);
         return Ok(());
     }
     let (ours, stderr) = UnixDatagram::pair()?;

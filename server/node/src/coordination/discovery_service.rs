@@ -1,17 +1,42 @@
-//! Registers a member and waits for the others.
+//! Lets the members of a new cluster find each other through another etcd cluster, the discovery service.
+//!
+//! The operator writes the cluster's size to `/_etcd/registry/TOKEN/_config/size` in the service, with an
+//! unused token. Each member then writes its name and peer URLs to `/_etcd/registry/TOKEN/members/ID` and
+//! waits until that many have registered. The first ones by create revision form the cluster; later ones get
+//! [`DiscoveryError::Full`].
 
-use crate::{DiscoveryError, Service};
 use bytes::Bytes;
 use oxetcd_api::{
     KeyRange,
     etcdserverpb::{PutRequest, RangeRequest, WatchCreateRequest},
     mvccpb::KeyValue,
 };
-use oxetcd_client::{Client, Error};
+use oxetcd_client::{Client, Config, Credentials, Error, FileTls, TlsError};
+use oxetcd_config::DiscoveryService;
 use std::time::Duration;
 
 /// Maximum exponent of the retry backoff.
 const MAX_BACKOFF_EXPONENT: u32 = 8;
+
+/// A permanent discovery failure. Transient ones, such as an unreachable service, are retried.
+#[derive(Debug, thiserror::Error)]
+pub enum DiscoveryError {
+    /// The TLS settings are invalid.
+    #[error("discovery: {0}")]
+    Tls(#[from] TlsError),
+    /// The client cannot be set up, or the service rejects its credentials.
+    #[error("discovery: {0}")]
+    Client(#[from] Error),
+    /// The cluster size has not been registered.
+    #[error("discovery: size key not found")]
+    SizeNotFound,
+    /// The size is not a positive integer.
+    #[error("discovery: size key is bad")]
+    BadSize,
+    /// The cluster already has all its members.
+    #[error("discovery: cluster is full")]
+    Full,
+}
 
 /// Registers the member `id` with its name and peer URLs (`a=http://x:2380,a=http://y:2380`), waits until the
 /// cluster is complete, and returns its members in the format of `--initial-cluster`.
@@ -20,8 +45,12 @@ const MAX_BACKOFF_EXPONENT: u32 = 8;
 ///
 /// # Errors
 /// When the cluster's size is missing or invalid, the cluster is full, or the client cannot be set up.
-pub async fn join(service: &Service, id: u64, member: &str) -> Result<String, DiscoveryError> {
-    let client = service.client().await?;
+pub(super) async fn join(
+    service: &DiscoveryService,
+    id: u64,
+    member: &str,
+) -> Result<String, DiscoveryError> {
+    let client = connect(service).await?;
     let registration = Registration {
         calls: client.with_timeout(service.request_timeout),
         client,
@@ -40,6 +69,24 @@ pub async fn join(service: &Service, id: u64, member: &str) -> Result<String, Di
         tracing::info!(size, found = registered.len(), "waiting for peers from discovery service");
         registration.wait_for_change(revision).await;
     }
+}
+
+async fn connect(service: &DiscoveryService) -> Result<Client, DiscoveryError> {
+    let mut config = Config::new(service.endpoints.iter().cloned());
+    config.first_connection_timeout = None;
+    config.dial_timeout = Some(service.dial_timeout);
+    config.keep_alive_time = Some(service.keep_alive_time).filter(|time| !time.is_zero());
+    config.keep_alive_timeout = service.keep_alive_timeout;
+    if !service.user.is_empty() {
+        let (user, password) = match service.user.split_once(':') {
+            Some((user, password)) if service.password.is_empty() => (user, password),
+            _ => (service.user.as_str(), service.password.as_str()),
+        };
+        config.credentials =
+            Some(Credentials::Password { user: user.to_owned(), password: password.to_owned() });
+    }
+    config.tls = FileTls::if_needed(service.tls.clone(), !service.insecure_transport, &service.endpoints)?;
+    Ok(Client::connect(config).await?)
 }
 
 struct Registration<'a> {
@@ -161,7 +208,7 @@ fn size(value: &[u8]) -> Option<usize> {
 
 /// The registered members as create revision, key and value, oldest first.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Registered(Vec<(i64, String, String)>);
+struct Registered(Vec<(i64, String, String)>);
 
 impl Registered {
     /// Parses the keys under [`members_prefix`]. Invalid ones are logged and skipped.

@@ -2,12 +2,9 @@
 //! (`GOFAIL_FAILPOINTS`, `GOFAIL_HTTP`).
 //!
 //! ```
-//! oxetcd_failpoints::set("beforeCommit", "sleep(1)").unwrap();
-//! oxetcd_failpoints::hit("beforeCommit");
+//! oxetcd_hooks::failpoints::set("beforeCommit", "sleep(1)").unwrap();
+//! oxetcd_hooks::failpoints::hit("beforeCommit");
 //! ```
-//!
-//! Other crates depend on this one only with their feature `failpoints`, so release builds contain no
-//! failpoints.
 
 mod http;
 mod registry;

@@ -1,8 +1,10 @@
-//! Thresholds that test builds can lower, so that a few kilobytes reach the code that otherwise needs
-//! gigabytes.
+//! What tests can change in a running member. Release builds lack the feature `failpoints`, and have none of it.
+//!
+//! The module `failpoints` has the places at which a test can crash or delay a member. The rest are thresholds
+//! that test builds can lower, so that a few kilobytes reach the code that otherwise needs gigabytes.
 //!
 //! ```
-//! use oxetcd_limits::Limit;
+//! use oxetcd_hooks::Limit;
 //!
 //! const BATCH_BYTES: u64 = 4 << 20;
 //! assert!(Limit::BatchBytes.cap(BATCH_BYTES) <= BATCH_BYTES);
@@ -19,6 +21,8 @@
 //!   path, so the report survives if the process is killed.
 
 mod code_path;
+#[cfg(feature = "failpoints")]
+pub mod failpoints;
 mod limit;
 mod timer;
 

@@ -1,10 +1,10 @@
 //! The failure points of this process, and what each is set to.
 
-use crate::report;
+use super::report;
 use parking_lot::{Condvar, Mutex};
 use std::{collections::BTreeMap, io, time::Duration};
 
-/// All points. `docs/suites.md` says where they are.
+/// All points. `docs/contributing/suites.md` says where they are.
 pub const NAMES: &[&str] = &[
     "raftBeforeLeaderSend",
     "raftBeforeFollowerSend",
