@@ -31,9 +31,10 @@ impl ConfigError {
     }
 }
 
-/// etcd's log line for [`ConfigError::ShadowedVariable`].
+/// etcd's log line for [`ConfigError::ShadowedVariable`]. etcd's has the level `fatal`, at which Bitnami's entry
+/// point deletes the data directory.
 pub(super) fn shadowed(variable: &str) -> Notice {
-    Notice::new(Level::Fatal, SHADOWED).with("environment-variable", variable)
+    Notice::new(Level::Error, SHADOWED).with("environment-variable", variable)
 }
 
 /// Output and exit code of a program that exits without starting a member.

@@ -17,12 +17,12 @@ fn variables_stand_in_for_flags() {
 }
 
 #[test]
-fn a_flag_and_a_variable_for_the_same_thing_are_fatal() {
+fn a_flag_and_a_variable_for_the_same_thing_are_refused() {
     for env in ["ETCD_NAME=a", "ETCD_NAME=b", "ETCD_NAME="] {
         let exit = load(&["--name=a"], &[env]).expect_err("a conflict");
         assert_eq!(exit.code, 1);
         let [line] = &exit.log[..] else { panic!("not one line: {exit:?}") };
-        assert_eq!(line.level, oxetcd_logging::Level::Fatal);
+        assert_eq!(line.level, oxetcd_logging::Level::Error);
         assert_eq!(line.fields, [("environment-variable", "ETCD_NAME".into())]);
         let text = "conflicting environment variable is shadowed by corresponding command-line flag \
                     (either unset environment variable or disable flag))";
