@@ -21,11 +21,18 @@ enum TimeError {
     ClockChange,
     #[error("it is later than now; add the date")]
     LaterToday,
+    #[error(
+        "the time zone in TZ cannot be loaded; correct it, install tzdata, or add an offset such as +01:00"
+    )]
+    UnknownZone,
 }
 
 /// Parses `text`, the value of `flag`. The time must not be in the future.
 pub(crate) fn parse_flag(flag: &Flag, text: &str) -> Result<Timestamp, Failure> {
-    let now = ZonedDateTime::now();
+    // A machine without any zone, such as a container, runs on UTC.
+    let is_named = std::env::var_os("TZ").is_some();
+    let zone = TimeZone::try_system().unwrap_or(if is_named { TimeZone::unknown() } else { TimeZone::UTC });
+    let now = Timestamp::now().to_zoned_datetime(zone);
     let problem = match parse(text, &now) {
         // The minute allows for clocks that differ.
         Ok(time) if time.as_second() <= now.timestamp().as_second() + 60 => return Ok(time),
@@ -71,6 +78,9 @@ fn local(text: &str, now: &ZonedDateTime) -> Result<Timestamp, TimeError> {
     };
     let time = Time::strptime("%H:%M:%S%.f", time).or_else(|_| Time::strptime("%H:%M", time));
     let (date, time) = date.zip(time.ok()).ok_or(TimeError::Unrecognized)?;
+    if now.time_zone().is_unknown() {
+        return Err(TimeError::UnknownZone);
+    }
     let found = now.time_zone().to_ambiguous_timestamp(date.to_datetime(time)).unambiguous();
     let found = found.map_err(|_| TimeError::ClockChange)?;
     if day.is_empty() && found > now.timestamp() { Err(TimeError::LaterToday) } else { Ok(found) }

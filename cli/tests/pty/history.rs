@@ -74,6 +74,10 @@ fn times_select_revisions_for_any_user_who_may_read_the_keys() {
         "{notice}"
     );
 
+    let mut get = store.command("get /c/a --at 2020-01-01T09:00 --user u:p");
+    let output = get.env("TZ", "America/NewYork").output_in_time().expect("it starts");
+    assert!(String::from_utf8_lossy(&output.stderr).contains("time zone in TZ"), "{output:?}");
+
     let (listed, _) = store.exits(&format!("history /c/ --prefix --since {time} --user u:p"), 0);
     assert_eq!(untimed(&listed), format!("{} /c/a modified\n", revision + 1));
     let (listed, notice) = store.exits("history /c/a --since 2h --user u:p", 0);
