@@ -66,6 +66,7 @@ fn a_password_may_be_piped_unless_standard_input_is_the_data() {
         assert!(!text.is_empty() && !text.contains("Password"), "{command}: {output:?}");
     }
     assert_eq!(piped(&store, "get a --user root", "secret\n").stdout, b"Password: \na\n1\n");
+    assert_eq!(piped(&store, "get a --user root", "secret \r\n").stdout, b"Password: \na\n1\n");
     if oxetcd_testkit::require_program("setsid", &["--version"]) {
         let mut terminal = typed(
             &store,

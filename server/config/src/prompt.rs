@@ -75,7 +75,7 @@ fn read_until(input: impl AsFd, ends: &[u8]) -> io::Result<Vec<u8>> {
     Ok(typed)
 }
 
-/// A line of standard input, without its line ending; empty at the end of input.
+/// A line of standard input, without the white space around it; empty at the end of input.
 ///
 /// # Errors
 /// When reading fails, or the line is not UTF-8.
@@ -83,7 +83,8 @@ pub fn read_line() -> io::Result<String> {
     trimmed(read_until(io::stdin(), b"\n")?)
 }
 
+/// As in etcd, white space around a password is not part of it.
 fn trimmed(line: Vec<u8>) -> io::Result<String> {
     let line = String::from_utf8(line).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
-    Ok(line.trim_end_matches(['\r', '\n']).to_owned())
+    Ok(line.trim().to_owned())
 }
