@@ -91,10 +91,8 @@ enum SaveError {
     Open { path: PathBuf, source: io::Error },
     #[error("could not write snapshot: {0}")]
     Download(#[source] ClientError),
-    #[error("could not write snapshot: {0}")]
-    Write(#[source] io::Error),
-    #[error("could not fsync snapshot: {0}")]
-    Sync(#[source] io::Error),
+    #[error("could not write snapshot: write {path}: {}", os_error(.source))]
+    Write { path: PathBuf, source: io::Error },
     #[error("sha256 checksum not found [bytes: {size}]")]
     MissingChecksum { size: u64 },
     #[error("the received snapshot differs from its sha256 checksum")]
@@ -250,10 +248,11 @@ async fn download(client: &Client, destination: &Destination) -> Result<(u64, St
         let length = chunk.blob.len() as u64;
         let total = chunk.remaining_bytes.saturating_add(length + TRAILER_BYTES);
         bar.get_or_insert_with(|| progress::known_bytes(total)).inc(length);
-        file.write_all(&chunk.blob).map_err(SaveError::Write)?;
+        let failed = |source| SaveError::Write { path: destination.path().to_owned(), source };
+        file.write_all(&chunk.blob).map_err(failed)?;
         if let Destination::File(_) = destination {
             // The disk is often the member's own, so sync in small steps.
-            pace.sync_if_due(chunk.blob.len(), || file.sync_data()).map_err(SaveError::Sync)?;
+            pace.sync_if_due(chunk.blob.len(), || file.sync_data()).map_err(failed)?;
         }
         verifier.update(&chunk.blob);
         size += length;
@@ -265,7 +264,7 @@ async fn download(client: &Client, destination: &Destination) -> Result<(u64, St
 enum Destination {
     /// `PATH.part`, which is removed unless it is committed.
     File(Replacement),
-    Stream(File),
+    Stream(File, PathBuf),
 }
 
 impl Destination {
@@ -278,14 +277,21 @@ impl Destination {
         File::options()
             .write(true)
             .open(path)
-            .map(Destination::Stream)
+            .map(|file| Destination::Stream(file, path.to_owned()))
             .map_err(|source| SaveError::Open { path: path.to_owned(), source })
     }
 
     fn file(&self) -> &File {
         match self {
             Destination::File(part) => part.file(),
-            Destination::Stream(file) => file,
+            Destination::Stream(file, _) => file,
+        }
+    }
+
+    fn path(&self) -> &Path {
+        match self {
+            Destination::File(part) => part.temporary_path(),
+            Destination::Stream(_, path) => path,
         }
     }
 }

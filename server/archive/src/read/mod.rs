@@ -244,6 +244,13 @@ impl Archive {
                 output,
                 progress,
             ) {
+                // The engine knows no path, and its file lies beside the output.
+                Err(Error::Engine(cause)) => {
+                    return Err(Error::File {
+                        path: output.to_owned(),
+                        source: std::io::Error::other(cause),
+                    });
+                }
                 Ok(mut cursor) => {
                     // An error is ignored, because the file is already written. The following segments only
                     // narrow the range of revisions in the warning.

@@ -25,10 +25,11 @@ use std::{
     fs::{self, File},
     io::{self, BufWriter, Write},
     os::unix::fs::OpenOptionsExt,
-    path::Path,
+    path::{self, Path},
     sync::Arc,
     thread::{self, JoinHandle},
 };
+use tempfile::TempDir;
 
 /// The write buffer is committed when it holds this much.
 const BATCH_BYTES: usize = 4 << 20;
@@ -47,12 +48,12 @@ pub(super) fn restore(
     output: &Path,
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<Cursor, Error> {
-    if fs::symlink_metadata(output).is_ok_and(|found| !found.is_file()) {
+    if fs::metadata(output).is_ok_and(|found| !found.is_file()) {
         return Err(Error::NotAFile(output.to_owned()));
     }
     let failed = |source| Error::File { path: output.to_owned(), source };
-    let directory = output.parent().filter(|directory| *directory != Path::new("")).unwrap_or(Path::new("."));
-    let work = tempfile::Builder::new().prefix(".etcdutl-restore-").tempdir_in(directory).map_err(failed)?;
+    let snapshot = Replacement::begin_backup(output).map_err(|error| failed(error.into()))?;
+    let work = work_directory(&snapshot).map_err(failed)?;
     let database = work.path().join("db");
     let parts: Vec<_> = plan.parts.iter().map(Object::part).collect();
     let segments: Vec<_> = plan.segments.iter().map(Object::segment).collect();
@@ -76,13 +77,25 @@ pub(super) fn restore(
     replay.commits.wait()?;
     bump::note_seen(&replay.machine.buffer().begin(), replay.cursor.at.revision, highest_revision);
     let export = Export::new(replay.machine.buffer().checkpoint()?)?;
-    let snapshot = Replacement::begin_backup(output).map_err(|error| failed(error.into()))?;
     let file = BufWriter::with_capacity(1 << 20, snapshot.file());
     let written = export.write(export.plan()?, Appender::new(Cancellable { file, store }));
     store.check_cancelled()?;
     written?.finish().map_err(failed)?;
+    // The directory must be gone before the output's lock is released.
+    drop(work);
     snapshot.commit().map_err(|error| failed(error.into()))?;
     Ok(replay.cursor)
+}
+
+/// A directory for the database, in which the log is replayed. Its name follows from that of `snapshot`, which is
+/// locked, so an existing directory was left by a killed restore. It has all values unencrypted, and is removed.
+fn work_directory(snapshot: &Replacement) -> io::Result<TempDir> {
+    let path = path::absolute(snapshot.temporary_path())?.with_added_extension("etcdutl-restore");
+    if path.is_dir() {
+        fs::remove_dir_all(&path)?;
+    }
+    let name = path.file_name().unwrap_or_default();
+    tempfile::Builder::new().prefix(name).rand_bytes(0).tempdir_in(path.with_file_name(""))
 }
 
 struct Replay {

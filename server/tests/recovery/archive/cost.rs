@@ -1,9 +1,9 @@
-//! How much a restore reads.
+//! How much a restore reads, and what it leaves on disk.
 
 use super::{Archive, put, stop};
 use crate::harness::{ask, verdict::ask_until};
 use oxetcd_testkit::{Server, beside, skip};
-use std::{path::Path, process::Command};
+use std::{fs, os::unix::fs::symlink, path::Path, process::Command};
 
 const VALUES: usize = 16;
 const VALUE_BYTES: usize = 500_000;
@@ -50,4 +50,18 @@ async fn replayed_compactions_do_not_read_the_store() {
     stop(server);
     let [without, with] = [first, last].map(|revision| read_bytes(&archive, revision));
     assert!(with < without + VALUES * VALUE_BYTES, "{with} bytes with compactions, {without} without");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_restore_follows_a_link_and_removes_the_database_of_a_killed_one() {
+    let archive = Archive::new();
+    let server = archive.start("data", &[]);
+    archive.reaches(put(&server.url(), "key").await).await;
+    let leftover = archive.path("old.db.part.etcdutl-restore");
+    fs::create_dir(&leftover).unwrap();
+    fs::write(leftover.join("db"), "values").unwrap();
+    fs::write(archive.path("old.db"), "").unwrap();
+    symlink("old.db", archive.path("latest.db")).unwrap();
+    archive.run("restore", &["--output=latest.db"]).unwrap();
+    assert!(!leftover.exists() && archive.path("old.db").metadata().unwrap().len() > 0);
 }
