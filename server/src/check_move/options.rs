@@ -68,7 +68,11 @@ impl Options {
         while let [arg, following @ ..] = args {
             match next_flag(&mut args, find, str::to_owned) {
                 Ok(Some(Given { flag, value, .. })) => {
-                    _ = given.insert(flag, String::from_utf8_lossy(value).into_owned())
+                    let mut value = String::from_utf8_lossy(value).into_owned();
+                    if let Some(earlier) = given.get(flag).filter(|_| flag == "endpoints") {
+                        value = format!("{earlier},{value}");
+                    }
+                    given.insert(flag, value);
                 }
                 Err(FlagError::MissingValue(_)) => return Err(UsageError::MissingValue(arg.clone())),
                 _ => {

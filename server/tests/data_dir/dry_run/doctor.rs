@@ -21,4 +21,9 @@ fn the_cluster_is_checked_without_an_etcdctl_beside_the_program() {
     let endpoints = format!("--endpoints={},http://{}", server.url(), free_address());
     let report = dry_run(&[endpoints, "--command-timeout=3s".to_owned()]);
     assert_eq!(report["verdict"], "risks", "{report}");
+    // A repeated flag adds to the list, as in etcdctl.
+    let repeated = [server.url(), format!("http://{}", free_address()), server.url()];
+    let mut flags = repeated.map(|url| format!("--endpoints={url}")).to_vec();
+    flags.push("--command-timeout=3s".to_owned());
+    assert_eq!(dry_run(&flags)["verdict"], "risks");
 }
