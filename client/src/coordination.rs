@@ -112,7 +112,11 @@ impl Leases for Client {
     }
 
     fn keep_alive(&self, lease: LeaseId) -> BoxStream<'static, Renewal> {
-        let keep_alive = Client::keep_alive(self, lease);
+        // The lease outlives a time without a leader, so its session must too. Otherwise its keys would
+        // block their queues for a whole TTL.
+        let mut client = self.clone();
+        client.options.require_leader = false;
+        let keep_alive = Client::keep_alive(&client, lease);
         stream::unfold(keep_alive, |mut keep_alive| async move {
             let confirmed = keep_alive.next_confirmed().await?;
             Some((Renewal { valid_until: confirmed.valid_until.into_std() }, keep_alive))

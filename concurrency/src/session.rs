@@ -54,7 +54,8 @@ impl Validity {
 
 impl<K: Kv> Session<K> {
     /// A session over a lease that is kept alive elsewhere. It is never [`done`](Session::done): only the
-    /// store can say that the lease has ended.
+    /// store can say that the lease has ended. A call that fails or is dropped may leave its key in the queue, so
+    /// repeat that call, or revoke the lease.
     pub fn detached(kv: K, lease: LeaseId) -> Self {
         Session { kv, lease, keep_alive: None, ownership: Arc::default() }
     }

@@ -138,3 +138,23 @@ fn caches_and_followers_can_be_shared() {
     assert_shareable::<PrefixCache<Etcd>>();
     assert_shareable::<oxetcd_client::naming::Follower>();
 }
+
+#[tokio::test]
+#[ignore = "full tier"]
+async fn a_waiter_that_gives_up_without_a_leader_leaves_the_queue() {
+    let members = Members::start(2).await;
+    let client = client(members.endpoints()[..1].to_vec()).await;
+    let queued = async || client.range(RangeRequest::prefix("lock/")).await.map(|found| found.count).ok();
+    let mut holder = Mutex::new(&Session::new(client.clone(), 600).await.expect("a lease"), "lock");
+    holder.lock().await.expect("it is free");
+    let session = Session::new(client.require_leader(), 600).await.expect("a lease");
+    let mut waiter = Mutex::new(&session, "lock");
+    let outage = async {
+        soon(async { while queued().await != Some(2) {} }).await;
+        // A member ends the streams that require a leader after three election timeouts without one.
+        members.pause(1, Duration::from_secs(8)).await;
+    };
+    let (waited, ()) = tokio::join!(tokio::time::timeout(Duration::from_secs(6), waiter.lock()), outage);
+    assert!(!matches!(waited, Ok(Ok(_))) && session.is_alive(), "{waited:?}");
+    soon(async { while queued().await != Some(1) {} }).await;
+}
