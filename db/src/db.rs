@@ -18,7 +18,7 @@ use std::{fmt, path::Path, sync::Arc};
 
 /// An open database. Clones are handles to the same one.
 ///
-/// [`Db::close`], or dropping the last clone, closes the engine, and ends its watches
+/// [`Db::close`], or dropping the last clone and the last [`DbKv`], closes the engine, and ends its watches
 /// and sessions. Any call can fail with [`Error::Storage`], and a read or write with an empty key fails with
 /// [`Error::Invalid`].
 ///

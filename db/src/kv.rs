@@ -2,7 +2,7 @@
 
 use crate::{
     Error, Result,
-    running::{KvOwner, Running},
+    running::Running,
     shared::Shared,
     wait::block_on,
     watch,
@@ -26,8 +26,7 @@ use std::{fmt, sync::Arc, thread};
 /// reads the engine on the polling thread. A write that was polled once may commit even if its future is
 /// dropped, as by a timeout. Each session and each sleep has a thread.
 ///
-/// The database closes with its last [`Db`](crate::Db), and calls then fail with [`Error::Closed`]. But if that `Db`
-/// is dropped before any such handle is used, as in `Db::open(..)?.kv()`, the handles keep the database open.
+/// Like a clone of the [`Db`](crate::Db), it keeps the database open until [`Db::close`](crate::Db::close).
 ///
 /// ```
 /// use oxetcd_db::concurrency::{Error, Mutex, Session};
@@ -42,24 +41,16 @@ use std::{fmt, sync::Arc, thread};
 /// ```
 #[derive(Clone)]
 pub struct DbKv {
-    shared: Arc<Shared>,
-    owner: Arc<KvOwner>,
+    running: Arc<Running>,
 }
 
 impl DbKv {
     pub(crate) fn new(running: &Arc<Running>) -> Self {
-        let mut known = running.kv_owner.lock();
-        let owner = known.upgrade().unwrap_or_else(|| Arc::new(KvOwner::new(Some(running.clone()))));
-        *known = Arc::downgrade(&owner);
-        DbKv { shared: running.shared.clone(), owner }
+        DbKv { running: running.clone() }
     }
 
-    /// The database, for a call. If a `Db` still exists, the database is left to it from now on.
     fn shared(&self) -> &Arc<Shared> {
-        let released = self.owner.lock().take_if(|running| Arc::strong_count(running) > 1);
-        // Outside the lock, because this closes the database if the last `Db` was dropped meanwhile.
-        drop(released);
-        &self.shared
+        &self.running.shared
     }
 
     fn write<T: Send + 'static>(
@@ -73,7 +64,7 @@ impl DbKv {
 
 impl fmt::Debug for DbKv {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("DbKv").field("revision", &self.shared.revision()).finish_non_exhaustive()
+        f.debug_struct("DbKv").field("revision", &self.shared().revision()).finish_non_exhaustive()
     }
 }
 

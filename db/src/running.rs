@@ -5,22 +5,18 @@ use oxetcd_storage::Engine;
 use oxetcd_watch::CatchUp;
 use parking_lot::Mutex;
 use std::{
-    sync::{Arc, OnceLock, Weak},
+    sync::{Arc, OnceLock},
     thread::{self, JoinHandle},
 };
 
 /// Reads of the history between two checks for a stop.
 const CATCH_UP_ROUNDS: usize = 16;
 
-/// Keeps the database open for all its `DbKv` handles, until one is used while a `Db` exists.
-pub(crate) type KvOwner = Mutex<Option<Arc<Running>>>;
-
 pub(crate) struct Running {
     pub(crate) shared: Arc<Shared>,
     pub(crate) engine_name: &'static str,
     /// Held while a snapshot is saved, because its checkpoint keeps the engine open.
     pub(crate) saves: Mutex<()>,
-    pub(crate) kv_owner: Mutex<Weak<KvOwner>>,
     /// Taken by the close.
     engine: Mutex<Option<Arc<dyn Engine>>>,
     threads: Mutex<Vec<JoinHandle<()>>>,
@@ -33,7 +29,6 @@ impl Running {
             shared: Arc::new(Shared::open(&engine, retention)?),
             engine_name: engine.name(),
             saves: Mutex::default(),
-            kv_owner: Mutex::default(),
             engine: Mutex::new(Some(engine)),
             threads: Mutex::default(),
             closed: OnceLock::new(),

@@ -90,18 +90,21 @@ fn renewals_continue_during_a_commit_and_see_none_of_it() -> Outcome {
 }
 
 #[test]
-fn the_last_clone_closes_the_database_unless_its_async_handle_is_unused() -> Outcome {
+fn an_async_handle_keeps_the_database_open_until_it_is_closed() -> Outcome {
     let db = Db::open(Memory::new())?;
     let kv = db.kv();
     drop(db.clone());
     db.put("key", "value")?;
     assert_eq!(format!("{db:?}"), r#"Db { engine: "memory", revision: 2, compacted_revision: -1, .. }"#);
     block_on(kv.grant(60))?;
-    drop(db);
+    db.close()?;
     assert!(matches!(block_on(kv.grant(60)), Err(Error::Closed)));
     assert_eq!(kv.error_kind(&Error::Closed), oxetcd_db::concurrency::ErrorKind::Closed);
 
-    let kv = Db::open(Memory::new())?.kv();
+    let db = Db::open(Memory::new())?;
+    let kv = db.kv();
+    block_on(kv.grant(60))?;
+    drop(db);
     let grant = kv.grant(60);
     drop(kv);
     block_on(grant)?;

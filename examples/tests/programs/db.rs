@@ -24,7 +24,7 @@ async fn run<E: Engine>(open: impl Fn(&Path) -> oxetcd_storage::Result<E>) -> Ou
     let finish = TxnRequest::when([mutex.fence(), Compare::value_eq("jobs/1", "queued")]);
     assert!(db.txn(&finish.and_then(PutRequest::new("jobs/1", "done")))?.succeeded);
     session.close().await?;
-    drop(db);
+    db.close()?;
 
     let db = Db::open(open(dir.path())?)?;
     let history =
