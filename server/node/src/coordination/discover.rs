@@ -3,11 +3,8 @@
 //! A member without data either registers with a discovery service and waits for the others, or looks up a
 //! domain's SRV records. The result replaces `--initial-cluster`, so the rest of startup is the same.
 
-use super::{
-    discovery_service::{self, DiscoveryError},
-    join::has_log,
-};
-use crate::{FatalError, MembershipError};
+use super::{discovery_service, join::has_log};
+use crate::{FatalError, MembershipError, fatal::DiscoveryError};
 use oxetcd_config::{ClusterState, Config, DiscoveryService, Url};
 use oxetcd_dns::{Resolver, members, service};
 

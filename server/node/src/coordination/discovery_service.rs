@@ -5,38 +5,19 @@
 //! waits until that many have registered. The first ones by create revision form the cluster; later ones get
 //! [`DiscoveryError::Full`].
 
+use crate::fatal::DiscoveryError;
 use bytes::Bytes;
 use oxetcd_api::{
     KeyRange,
     etcdserverpb::{PutRequest, RangeRequest, WatchCreateRequest},
     mvccpb::KeyValue,
 };
-use oxetcd_client::{Client, Config, Credentials, Error, FileTls, TlsError};
+use oxetcd_client::{Client, Config, Credentials, Error, FileTls};
 use oxetcd_config::DiscoveryService;
 use std::time::Duration;
 
 /// Maximum exponent of the retry backoff.
 const MAX_BACKOFF_EXPONENT: u32 = 8;
-
-/// A permanent discovery failure. Transient ones, such as an unreachable service, are retried.
-#[derive(Debug, thiserror::Error)]
-pub enum DiscoveryError {
-    /// The TLS settings are invalid.
-    #[error("discovery: {0}")]
-    Tls(#[from] TlsError),
-    /// The client cannot be set up, or the service rejects its credentials.
-    #[error("discovery: {0}")]
-    Client(#[from] Error),
-    /// The cluster size has not been registered.
-    #[error("discovery: size key not found")]
-    SizeNotFound,
-    /// The size is not a positive integer.
-    #[error("discovery: size key is bad")]
-    BadSize,
-    /// The cluster already has all its members.
-    #[error("discovery: cluster is full")]
-    Full,
-}
 
 /// Registers the member `id` with its name and peer URLs (`a=http://x:2380,a=http://y:2380`), waits until the
 /// cluster is complete, and returns its members in the format of `--initial-cluster`.

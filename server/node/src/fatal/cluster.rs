@@ -1,7 +1,6 @@
 //! Errors in a member's relation to its cluster.
 
 use crate::advice::{finding_path, marker_path, replace_member};
-use crate::coordination::discovery_service::DiscoveryError;
 use oxetcd_datadir::{Finding, Marker};
 use oxetcd_dns::MembersError;
 
@@ -191,4 +190,24 @@ pub enum Divergence {
         marker_path(Marker::ConflictingLog)
     )]
     EntryEarlier,
+}
+
+/// A permanent discovery failure. Transient ones, such as an unreachable service, are retried.
+#[derive(Debug, thiserror::Error)]
+pub enum DiscoveryError {
+    /// The TLS settings are invalid.
+    #[error("discovery: {0}")]
+    Tls(#[from] oxetcd_client::TlsError),
+    /// The client cannot be set up, or the service rejects its credentials.
+    #[error("discovery: {0}")]
+    Client(#[from] oxetcd_client::Error),
+    /// The cluster size has not been registered.
+    #[error("discovery: size key not found")]
+    SizeNotFound,
+    /// The size is not a positive integer.
+    #[error("discovery: size key is bad")]
+    BadSize,
+    /// The cluster already has all its members.
+    #[error("discovery: cluster is full")]
+    Full,
 }

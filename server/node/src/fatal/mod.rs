@@ -4,7 +4,7 @@ mod cluster;
 mod data;
 mod datastore;
 
-pub use cluster::{DataLoss, Divergence, EarlierData, MembershipError};
+pub use cluster::{DataLoss, DiscoveryError, Divergence, EarlierData, MembershipError};
 pub use data::{ConfChangeError, DataError};
 pub use datastore::DatastoreError;
 

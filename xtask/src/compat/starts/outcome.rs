@@ -160,7 +160,11 @@ fn words(code: Option<i32>, log: &str) -> String {
         log.lines().find(|line| !line.is_empty() && !line.starts_with('{')).unwrap_or_default().to_owned();
     let reason = |line: &Value| {
         let error = line["error"].as_str().map(str::to_owned);
-        let variable = || line["environment-variable"].as_str().filter(|_| line["level"] == "fatal" || line["level"] == "error");
+        let variable = || {
+            line["environment-variable"]
+                .as_str()
+                .filter(|_| line["level"] == "fatal" || line["level"] == "error")
+        };
         error.or_else(|| {
             variable().map(|name| format!("{name}: {}", line["msg"].as_str().unwrap_or_default()))
         })
