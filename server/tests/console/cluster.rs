@@ -184,3 +184,21 @@ async fn a_lost_quorum_is_shown_before_the_login() -> Outcome {
     root.member_add([free_url()], None).await?;
     page.sees(".banner.critical", "No quorum: this member has no leader, so you cannot log in").await
 }
+
+#[tokio::test]
+#[ignore = "full tier"]
+async fn root_sees_limits_users_and_connections_as_text() -> Outcome {
+    let Some(page) = Browser::start().await? else { return Ok(()) };
+    let mut member = Member::start(&["--bcrypt-cost=4"]).await?;
+    member.put("/oxetcd/limits/keys/<b>batch/", "5").await?;
+    member.put("/oxetcd/limits/requests/batch", "0").await?;
+    member.put("/oxetcd/limits/leases/web", "many").await?;
+    member.put("<b>batch/1", "").await?;
+    member.enable_auth().await?;
+    page.open(&member.url, "clients").await?;
+    page.submit(&[("User", "root"), ("Password", "p")]).await?;
+    page.sees("main", "<b>batch/ keys 5 1 0").await?;
+    page.sees("main", "batch requests Suspended").await?;
+    page.sees("main", "/oxetcd/limits/leases/web is ignored").await?;
+    page.sees("main", "root 127.0.0.1:").await
+}
