@@ -28,7 +28,7 @@ while IFS='|' read -r page heading block; do
     bash -n block.sh
 done <blocks
 commands docs/moving.md "Docker Compose" | grep '^working_dir: .*Config.WorkingDir'
-commands docs/kubeadm.md "Upgrade Kubernetes" | grep 'kubeadm certs renew'
-exits 1 grep 'oxetcd:latest' "$CHECKOUT"/{docs/moving.md,packaging/kubeadm-etcd.yaml}
+commands docs/kubernetes.md "Upgrade Kubernetes" | grep 'kubeadm certs renew'
+exits 1 grep 'oxetcd:latest' "$CHECKOUT"/{docs/moving.md,docs/kubernetes.md,packaging/kubeadm-etcd.yaml}
 commands docs/kubernetes.md "Restart a pod safely" | grep -e --delete-emptydir-data
 grep -x RestartForceExitStatus=SIGHUP "$CHECKOUT/packaging/etcd.service"
