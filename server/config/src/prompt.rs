@@ -75,16 +75,19 @@ fn read_until(input: impl AsFd, ends: &[u8]) -> io::Result<Vec<u8>> {
     Ok(typed)
 }
 
-/// A line of standard input, without the white space around it; empty at the end of input.
+/// A line of standard input, without its line ending; empty at the end of input.
 ///
 /// # Errors
 /// When reading fails, or the line is not UTF-8.
 pub fn read_line() -> io::Result<String> {
-    trimmed(read_until(io::stdin(), b"\n")?)
+    Ok(text(read_until(io::stdin(), b"\n")?)?.trim_end_matches(['\r', '\n']).to_owned())
 }
 
-/// As in etcd, white space around a password is not part of it.
+/// As in etcd, the white space around the answer to a prompt is not part of the password.
 fn trimmed(line: Vec<u8>) -> io::Result<String> {
-    let line = String::from_utf8(line).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
-    Ok(line.trim().to_owned())
+    Ok(text(line)?.trim().to_owned())
+}
+
+fn text(line: Vec<u8>) -> io::Result<String> {
+    String::from_utf8(line).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
 }
