@@ -50,7 +50,10 @@ fn libraries(tree: &Tree) -> Result<String> {
     let source = Tree::new()?;
     source.write("debian/control", "Source: oxetcd\n")?;
     let programs = NAMES.map(|name| tree.root().join("usr/bin").join(name));
+    // A compiler that was installed beside Debian's may have its own libgcc, which belongs to no package.
+    let triple = output_of(Command::new("dpkg-architecture").arg("-qDEB_HOST_MULTIARCH"))?;
+    let flags = ["-O".to_owned(), format!("-l/usr/lib/{}", triple.trim())];
     let found =
-        output_of(Command::new("dpkg-shlibdeps").arg("-O").args(programs).current_dir(source.root()))?;
+        output_of(Command::new("dpkg-shlibdeps").args(flags).args(programs).current_dir(source.root()))?;
     Ok(found.trim().strip_prefix("shlibs:Depends=").context("dpkg-shlibdeps names no library")?.to_owned())
 }
