@@ -17,7 +17,7 @@ system() {
     local root=$1 tools
     tools=$(type -P "${@:2}")
     runtime "$root"
-    cp -L --parents /bin/sh $tools $(ldd /bin/sh $tools "$NEW/etcd" | grep -oP '\s\K/\S+' | sort -u) "$root"
+    cp -L --parents /bin/sh /etc/ld.so.cache $tools $(ldd /bin/sh $tools "$NEW/etcd" | grep -oP '\s\K/\S+' | sort -u) "$root"
     echo root:x:0:0::/: >"$root/etc/passwd"
     echo root:x:0: >"$root/etc/group"
 }

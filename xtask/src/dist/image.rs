@@ -53,7 +53,14 @@ fn file_system(programs: &Programs) -> Result<Tree> {
         let needed =
             output_of(Command::new("ldd").arg(programs.dir.join(name)).env_remove("LD_LIBRARY_PATH"))?;
         for library in needed.split_whitespace().filter(|word| word.starts_with('/')) {
-            root.copy(Path::new(library), library, 0o755)?;
+            // The image has no ld.so.cache, so the loader searches only its default directories.
+            let place = match library.rsplit_once('/') {
+                Some((dir, name)) if !dir.starts_with("/lib") && !dir.starts_with("/usr/lib") => {
+                    format!("/usr/lib/{name}")
+                }
+                _ => library.to_owned(),
+            };
+            root.copy(Path::new(library), &place, 0o755)?;
         }
     }
     let bundle = CA_BUNDLES.iter().map(Path::new).find(|path| path.exists());
