@@ -10,7 +10,7 @@ use std::{
 };
 
 /// The release whose behaviour ours follows.
-pub(crate) const CURRENT: &str = "3.7.1";
+pub(crate) const CURRENT: &str = "3.7.5";
 
 /// The programs, with the modules that hold them.
 const PROGRAMS: [(&str, &str); 3] = [

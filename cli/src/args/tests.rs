@@ -97,6 +97,6 @@ fn exit_codes() {
     assert_eq!(run_args(&["get", "--nope"]).0, 1);
     assert_eq!(run_args(&["get"]).0, 128);
     assert_eq!(run_args(&["version", "--bad"]).0, 1);
-    let version = format!("etcdctl version: 3.7.1\nAPI version: 3.7\n{}\n", crate::build_info::LINE);
+    let version = format!("etcdctl version: 3.7.5\nAPI version: 3.7\n{}\n", crate::build_info::LINE);
     assert_eq!(run_args(&["version"]), (0, version));
 }

@@ -93,7 +93,7 @@ use settings::Settings;
 use std::path::{Path, PathBuf};
 
 /// The etcd version that this server is compatible with and reports to clients.
-pub const VERSION: &str = "3.7.1";
+pub const VERSION: &str = "3.7.5";
 
 /// The server's complete configuration.
 #[derive(Clone, Debug)]

@@ -17,7 +17,7 @@ const INTRODUCTION: &str = "\
 <!-- Generated from the table of flags in server/config. After changing the table, run
 OXETCD_BLESS=1 cargo test -p oxetcd-config --lib -->
 
-This page lists every setting of the server, with its default after the `=`. Flags that etcd 3.7.1 rejects are marked \"Not a flag of etcd\".
+This page lists every setting of the server, with its default after the `=`. Flags that etcd 3.7.5 rejects are marked \"Not a flag of etcd\".
 Before you roll back to etcd, remove those flags, and the feature gates that are marked in the same way.
 
 You can give a setting in three ways:

@@ -279,7 +279,7 @@ fn health_and_version_are_served_beside_grpc() {
     assert_eq!(get("/readyz?verbose").0, 200);
     assert_eq!(
         get("/version"),
-        (200, r#"{"etcdserver":"3.7.1","etcdcluster":"3.7.0","storage":"3.7.0"}"#.to_owned())
+        (200, r#"{"etcdserver":"3.7.5","etcdcluster":"3.7.0","storage":"3.7.0"}"#.to_owned())
     );
     assert_eq!(get("/nothing").0, 404);
     let (status, metrics) = get("/metrics");

@@ -136,7 +136,7 @@ async fn join_without_member_add_is_refused() -> Outcome {
 async fn cluster_version_is_decided_before_serving() -> Outcome {
     let dir = tempfile::tempdir()?;
     let server = alone(&dir);
-    let version = r#"{"etcdserver":"3.7.1","etcdcluster":"3.7.0","storage":"3.7.0"}"#.to_owned();
+    let version = r#"{"etcdserver":"3.7.5","etcdcluster":"3.7.0","storage":"3.7.0"}"#.to_owned();
     assert_eq!(http_get(server.endpoint(), "/version"), (200, version.clone()));
     // Raising succeeds even if the cluster version is already the highest.
     let raised = http(server.endpoint(), "POST", "/cluster/version/raise", "");

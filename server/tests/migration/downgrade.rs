@@ -75,7 +75,7 @@ async fn downgrade_survives_restart_and_can_be_cancelled() -> Outcome {
     let server = Server::start(dir.path(), &["--downgrade-check-time", "10ms"]);
     let mut client = Client::connect([server.url()], None).await?;
     assert_eq!(info(&mut client).await?, (true, "3.6.0".to_owned()));
-    assert_eq!(client.status().await?.version(), "3.7.1");
+    assert_eq!(client.status().await?.version(), "3.7.5");
     assert!(ask(&client, Cancel).await.is_ok());
     assert_eq!(info(&mut client).await?, (false, String::new()));
     wait_for_version(&server, "3.7.0").await;

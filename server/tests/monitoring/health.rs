@@ -39,7 +39,7 @@ fn probe_responses_match_etcd() {
         assert_eq!(answer.header("Allow"), Some("GET"), "{path}");
         assert_eq!(check("OPTIONS", path, 200, "").header("Content-Type"), None);
     }
-    let version = "{\"etcdserver\":\"3.7.1\",\"etcdcluster\":\"3.7.0\",\"storage\":\"3.7.0\"}";
+    let version = "{\"etcdserver\":\"3.7.5\",\"etcdcluster\":\"3.7.0\",\"storage\":\"3.7.0\"}";
     assert_eq!(check("GET", "/version", 200, version).header("Content-Type"), Some("application/json"));
     let metrics = http(server.endpoint(), "GET", "/metrics", "").body;
     for line in [

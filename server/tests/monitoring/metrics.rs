@@ -64,7 +64,7 @@ async fn requests_are_counted_and_timed() -> Outcome {
             ("etcd_server_proposals_pending", 0.0),
             ("etcd_server_proposals_failed_total", 0.0),
             ("etcd_server_quota_backend_bytes", 2147483648.0),
-            ("etcd_server_version{server_version=\"3.7.1\"}", 1.0),
+            ("etcd_server_version{server_version=\"3.7.5\"}", 1.0),
             ("etcd_cluster_version{cluster_version=\"3.7\"}", 1.0),
             ("etcd_server_feature_enabled{name=\"LeaseCheckpoint\",stage=\"ALPHA\"}", 0.0),
             ("etcd_server_range_duration_seconds_count{success=\"true\"}", 1.0),

@@ -8,7 +8,7 @@ use crate::{
 };
 
 /// The etcd version that this program is compatible with.
-pub(crate) const VERSION_NUMBER: &str = "3.7.1";
+pub(crate) const VERSION_NUMBER: &str = "3.7.5";
 /// The version of the API.
 pub(crate) const API_VERSION: &str = "3.7";
 

@@ -36,5 +36,5 @@ fn the_version_is_in_the_lines_that_scripts_look_for() {
     assert_eq!((exit.code, exit.stderr.as_str()), (0, ""));
     let starts: Vec<&str> = exit.stdout.lines().map(|line| line.split(':').next().unwrap_or("")).collect();
     assert_eq!(starts, ["etcd Version", "Git SHA", "Go Version", "Go OS/Arch"]);
-    assert!(exit.stdout.starts_with("etcd Version: 3.7.1\n"));
+    assert!(exit.stdout.starts_with("etcd Version: 3.7.5\n"));
 }

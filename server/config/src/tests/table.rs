@@ -1,4 +1,4 @@
-//! Every flag of etcd 3.7.1 is read, with its kind, default, variable and key.
+//! Every flag of etcd 3.7.5 is read, with its kind, default, variable and key.
 
 use crate::{
     GATES, GROUPS, Kind, REMOVED, SUBCOMMANDS, arguments,
