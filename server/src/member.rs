@@ -20,7 +20,7 @@ use crate::{
 };
 use futures::future::BoxFuture;
 use oxetcd_config::Config;
-use oxetcd_node::{FatalError, Node, PreparedNode, RunningNode};
+use oxetcd_node::{FatalError, Node, PreparedNode, RestoreAgreement, RunningNode};
 use oxetcd_services::Audit;
 use oxetcd_storage::EngineFactory;
 use oxetcd_transport::server::{ConnectionLimits, Listener, serve};
@@ -147,6 +147,8 @@ impl Member {
         let open_audit = |path| Audit::append_to(path, prepared.metrics().audit_dropped.clone());
         let audit = config.observe.audit_log.as_deref().map(open_audit).transpose()?;
         let opened = prepared.open(factory).await?;
+        let (opened, sockets) = waiting::agree_on_revision(opened, sockets, &runtime).await?;
+        let restore = opened.restore_agreement();
         if config.storage.memory_mlock {
             lock_memory()?;
         }
@@ -154,7 +156,7 @@ impl Member {
         let mut member = Member::new(running, sockets.addresses(), runtime);
         // Peers are served first: joining needs a leader.
         let Sockets { client, client_http, metrics, peer } = sockets;
-        member.serve_peers(&config, peer, audit.as_ref());
+        member.serve_peers(&config, peer, audit.as_ref(), restore);
         member.serve_metrics(&config, metrics);
         member.monitor_certificates(certificates);
         member.check_membership(&config).await;
@@ -264,7 +266,13 @@ impl Member {
         );
     }
 
-    fn serve_peers(&mut self, config: &Config, listeners: Vec<Listener>, audit: Option<&Arc<Audit>>) {
+    fn serve_peers(
+        &mut self,
+        config: &Config,
+        listeners: Vec<Listener>,
+        audit: Option<&Arc<Audit>>,
+        restore: Option<Arc<RestoreAgreement>>,
+    ) {
         for listener in listeners {
             tracing::info!(
                 address = listener.address(),
@@ -276,6 +284,7 @@ impl Member {
             let handler = Arc::new(PeerHttp {
                 http: Arc::new(http),
                 certificates: PeerCertificates::of(config),
+                restore: restore.clone(),
                 workers: self.runtime.handle.clone(),
             });
             let serving = serve(listener, handler, net_limits(config), self.leaving.clone());

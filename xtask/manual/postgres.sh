@@ -63,10 +63,8 @@ stop_all
 sql etcd -q -f dump.sql
 echo "force-new-cluster: true" >>host1/etc/etcd/etcd.conf.yml
 host=1 systemctl start etcd
-ETCDCTL_ENDPOINTS=$first etcdctl snapshot save backup.db
-stop_all
 sed -i /^force-new-cluster/d host1/etc/etcd/etcd.conf.yml
-restore
+for n in 2 3; do host=$n systemctl start etcd; done
 all_have /alone yes
 has /lost ""
 [ "$(etcdctl get /lost -w fields | awk '/"Revision"/ {print $3}')" -gt "$lost" ]

@@ -136,8 +136,10 @@ fn run_tests(name: &str, options: &Options, official: &Path) -> Result<bool> {
     let mut test = build::test(name)?;
     test.args([options.only.as_str(), "--skip", "console::"]);
     test.env("OXETCD_OFFICIAL", official).env("OXETCD_TURNS", options.turns.to_string());
-    if "mixed_past".contains(&options.only) {
+    if ["mixed_past", "mixed_restore"].iter().any(|tests| tests.contains(&options.only)) {
         test.env("OXETCD_CURRENT", official::current()?);
+    }
+    if "mixed_past".contains(&options.only) {
         test.env("OXETCD_PASTS", options.pasts.to_string()).env("OXETCD_SEED", options.seed.to_string());
         if let Some(previous) = &options.previous {
             test.env("OXETCD_PREVIOUS", official::release(previous)?);

@@ -45,7 +45,7 @@ static BUMP_REVISION: Flag = Flag::new(
     Kind::Uint,
     "0",
     "amount to add to the snapshot's latest revision; 0 keeps the history. Without this flag, the revision is \
-     bumped by at least 10^9 and marked compacted",
+     bumped above all that clients can have seen, and marked compacted",
 );
 static MARK_COMPACTED: Flag = Flag::switch(
     "mark-compacted",
@@ -118,7 +118,10 @@ pub(crate) async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
         .map_err(|error| failed(format!("open {}: {}", restore.snapshot.display(), os_error(&error))))?
         .len();
     let bar = progress::known_bytes(2 * bytes);
-    let done = restore.execute(&mut |more| bar.inc(more));
+    let done = match restore.members.len() > 1 && !is_bump_chosen(matches) {
+        true => restore.execute_provisionally(&mut |more| bar.inc(more)),
+        false => restore.execute(&mut |more| bar.inc(more)),
+    };
     bar.finish_and_clear();
     done.map_err(failed)?;
     log_bump(matches, restore.bump_revision);
@@ -143,8 +146,9 @@ fn bump_amount(matches: &Matches, runs_once: bool) -> u64 {
     if is_bump_chosen(matches) {
         return matches.uint(&BUMP_REVISION);
     }
+    let clock = runs_once.then(|| bump::clock(SystemTime::now()));
     // The restore reports a file that cannot be read, after it has verified the checksum.
-    bump::safe_amount(matches.arg(0).as_ref(), runs_once.then(SystemTime::now)).unwrap_or(bump::MARGIN as u64)
+    bump::safe_amount(matches.arg(0).as_ref(), clock).unwrap_or(bump::MARGIN as u64)
 }
 
 fn log_bump(matches: &Matches, amount: u64) {

@@ -95,6 +95,20 @@ impl Store {
         self.shared.pins.compact(revision);
         Ok(Compaction::new(self.shared.clone(), revision, previous, idle))
     }
+
+    /// Raises the store's revision to `revision` without a change, and schedules a compaction there. The mark of that
+    /// compaction keeps the revision across restarts.
+    ///
+    /// # Errors
+    /// [`Error::Storage`].
+    ///
+    /// # Panics
+    /// If `revision` is not above the store's.
+    #[doc(hidden)]
+    pub fn skip_to(&self, step: &Step<'_>, revision: i64) -> Result<Compaction> {
+        self.shared.skip_to(revision);
+        self.compact(step, revision)
+    }
 }
 
 impl Compaction {

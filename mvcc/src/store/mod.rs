@@ -253,6 +253,12 @@ impl Shared {
         assert_eq!(revision, self.current() + 1, "each transaction raises the revision by one");
         self.current.store(revision, Ordering::Release);
     }
+
+    /// Makes `revision`, which has no changes, the current one.
+    pub(crate) fn skip_to(&self, revision: i64) {
+        assert!(revision > self.current(), "the revision never falls");
+        self.current.store(revision, Ordering::Release);
+    }
 }
 
 /// The compacted revision, and the revisions pinned.

@@ -1,26 +1,13 @@
-//! Raises the revision of data that have gone back in time.
-//!
-//! Clients remember revisions: a watch resumes after one, and a lock uses one as its fencing token. After a
-//! restore they must not see a revision again, with other contents. So the store skips far ahead, and counts as
-//! compacted up to there, which makes each older watch fail and list again. As in etcd, a *bump* is an empty
-//! record at the new revision, and a scheduled compaction.
+//! [Bumps](oxetcd_machine::bump) the revision of data on disk. As in etcd, a bump there is an empty record at the
+//! new revision, and a scheduled compaction.
 
 use crate::{Altered, DatadirError};
 use oxetcd_api::Revision;
 use oxetcd_storage::{Buffer, Durability, Step, Table};
 use oxetcd_storage_bolt::Reader;
-use std::{
-    ops::ControlFlow,
-    path::Path,
-    time::{SystemTime, UNIX_EPOCH},
-};
+use std::{ops::ControlFlow, path::Path};
 
-/// The number of revisions that etcd recommends to skip. It covers 11 days of 1,000 writes per second.
-pub const MARGIN: i64 = 1_000_000_000;
-/// A revision from this one on is taken for a time, which is in the year 2001 or later.
-const MIN_CLOCK: i64 = 10_000_000_000_000;
-/// A wrong clock counts as no more than this. Some JSON libraries round numbers from 10^14 on.
-const MAX_CLOCK: u128 = 90_000_000_000_000;
+pub use oxetcd_machine::bump::{MARGIN, clock, safe_revision};
 
 /// Key of the revision of the last scheduled compaction.
 const SCHEDULED: &[u8] = b"scheduledCompactRev";
@@ -29,29 +16,17 @@ const FINISHED: &[u8] = b"finishedCompactRev";
 /// Key of a later revision that clients are known to have seen. Only a snapshot file has it.
 pub(crate) const SEEN: &[u8] = b"seenRev";
 
-/// A revision that no client has seen, if the last known one is `newest`.
-///
-/// With `now`, it is also at least the Unix time in units of 100 µs. That grows faster than the revision of
-/// almost any cluster, so it also lies above the revisions that followed an earlier restore of the same data.
-/// Members that are restored separately must arrive at the same revision, and so cannot use a clock.
-pub fn safe_revision(newest: i64, now: Option<SystemTime>) -> i64 {
-    let since_epoch = now.and_then(|now| now.duration_since(UNIX_EPOCH).ok()).unwrap_or_default();
-    let clock = (since_epoch.as_micros() / 100).min(MAX_CLOCK) as i64;
-    match newest < MIN_CLOCK {
-        true => (newest + MARGIN).max(clock),
-        // The data come from such a restore. For a day after it, the margin alone would hide the clock.
-        false => newest.max(clock).saturating_add(MARGIN),
-    }
-}
-
-/// The number of revisions between the newest one of `snapshot` and its [`safe_revision`].
+/// The number of revisions between the newest one of `snapshot` and its [`safe_revision`]. Members that are restored
+/// separately must arrive at the same revision, and so have no `clock`. They skip [`MARGIN`] instead.
 ///
 /// # Errors
 /// When the snapshot cannot be read.
-pub fn safe_amount(snapshot: &Path, now: Option<SystemTime>) -> Result<u64, oxetcd_storage_bolt::Error> {
+pub fn safe_amount(snapshot: &Path, clock: Option<i64>) -> Result<u64, oxetcd_storage_bolt::Error> {
     let reader = Reader::open(snapshot)?;
     let newest = newest_revision(&reader)?;
-    Ok(safe_revision(newest.max(mark(&reader, SEEN)?), now).abs_diff(newest))
+    let seen = newest.max(mark(&reader, SEEN)?);
+    let safe = clock.map_or(seen.saturating_add(MARGIN), |clock| safe_revision(seen, clock));
+    Ok(safe.abs_diff(newest))
 }
 
 /// Notes in the data of a future snapshot, which are at `revision`, that clients have seen the revision `seen`.
@@ -74,6 +49,21 @@ pub fn in_place(buffer: &Buffer, revision: i64) -> oxetcd_storage::Result<()> {
     step.put(Table::Meta, SCHEDULED, encode(revision));
     drop(step);
     buffer.commit(Durability::Synced).map(drop)
+}
+
+/// Takes back the bump to `revision`, after which nothing was written. The caller must bump [in place](in_place)
+/// next, which commits both changes together. That revision may be lower.
+///
+/// # Errors
+/// When the engine fails.
+pub fn withdraw(buffer: &Buffer, revision: i64) -> oxetcd_storage::Result<()> {
+    let is_finished = buffer.get(Table::Meta, FINISHED)?.is_some_and(|mark| mark[..] == encode(revision)[..]);
+    let step = buffer.begin();
+    step.delete(Table::Key, encode(revision));
+    if is_finished {
+        step.delete(Table::Meta, FINISHED);
+    }
+    Ok(())
 }
 
 /// Bumps the contents of `snapshot` by `revisions`.

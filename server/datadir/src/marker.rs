@@ -35,6 +35,8 @@ pub enum Marker {
     Forced,
     /// A forced start may have lost acknowledged writes, and has not yet bumped the revision.
     BumpPending,
+    /// A restore of several members has left a provisional revision. The note is this member's vote on the final one.
+    Restored,
     /// This member has served from an external database.
     OnDatastore,
     /// This member's data come from etcd, which could not start on them again after a v2 write.
@@ -55,6 +57,7 @@ impl Marker {
             Marker::BootstrappedEmpty => snap_dir.with_file_name("founded-empty"),
             Marker::Forced => snap_dir.with_file_name("forced-new-cluster"),
             Marker::BumpPending => snap_dir.with_file_name("bump-pending"),
+            Marker::Restored => snap_dir.with_file_name("restored"),
             Marker::OnDatastore => snap_dir.with_file_name("on-datastore"),
             Marker::FromEtcd => snap_dir.with_file_name("from-etcd"),
         }

@@ -140,6 +140,15 @@ impl NewDir {
         Ok(())
     }
 
+    /// Stores `marker` as a part of the new directory.
+    pub(crate) fn store(&mut self, marker: Marker) -> Result<(), DatadirError> {
+        let snap_dir = self.snap_dir();
+        let path = marker.path(&snap_dir);
+        marker.store(&snap_dir, "").map_err(|error| failed(&path, error))?;
+        self.made.push(path);
+        Ok(())
+    }
+
     /// Gives all that was created to `owner`.
     fn change_owner(&self, owner: Ownership) -> Result<(), OwnershipError> {
         self.wal_files().iter().try_for_each(|file| change_owner(file, Depth::PathOnly, owner))?;
@@ -189,7 +198,7 @@ pub(crate) fn is_vacant(dir: &Path, wal_dir: &Path) -> bool {
         let path = entry.path();
         name == LOST_AND_FOUND && entry.file_type().is_ok_and(|kind| kind.is_dir())
             || real_wal_dir.is_some() && path.canonicalize().ok() == real_wal_dir
-            || [Marker::Wiped, Marker::OnDatastore, Marker::FromEtcd]
+            || [Marker::Wiped, Marker::OnDatastore, Marker::FromEtcd, Marker::Forced, Marker::Restored]
                 .iter()
                 .any(|marker| path == marker.path(&dir.join("snap")))
             || name == "member" && !dir.ends_with("member") && is_vacant(&path, wal_dir)

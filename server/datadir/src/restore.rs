@@ -6,7 +6,7 @@
 //! both open, or directly into the chosen engine.
 
 use crate::{
-    Altered, DatadirError, EngineDir, EngineOptions,
+    Altered, DatadirError, EngineDir, EngineOptions, Marker,
     altered::Progress,
     bump,
     checksum::check_hash,
@@ -60,12 +60,26 @@ impl Restore {
     /// When the snapshot is damaged, the data directory is not empty, or a write fails. No partial data
     /// directory is left behind.
     pub fn execute(&self, progress: &mut Progress<'_>) -> Result<(), DatadirError> {
+        self.execute_with(None, progress)
+    }
+
+    /// As [`Restore::execute`], for one of several members whose [`bump::safe_amount`] was computed without a clock.
+    /// The members replace that revision at their first startup.
+    ///
+    /// # Errors
+    /// As [`Restore::execute`].
+    pub fn execute_provisionally(&self, progress: &mut Progress<'_>) -> Result<(), DatadirError> {
+        self.execute_with(Some(Marker::Restored), progress)
+    }
+
+    fn execute_with(&self, marker: Option<Marker>, progress: &mut Progress<'_>) -> Result<(), DatadirError> {
         self.check_target()?;
         let source = RestoreSource::open(&self.snapshot, self.skip_hash_check, progress)?;
         // The snapshot is verified before anything is created. Until `finish`, the directory is marked as
         // incomplete, so that no member starts from half a restore.
         let mut new = NewDir::begin(&self.data_dir, &self.wal_dir)?;
         self.make(&source.reader, &mut new, progress)?;
+        marker.map_or(Ok(()), |marker| new.store(marker))?;
         new.finish()
     }
 

@@ -9,6 +9,7 @@
 //! * A `Refusal` is a reason to stay out of the cluster. It is `Stored` on disk, because a supervisor
 //!   restarts a member that exits.
 //! * `boot` decides before raft runs, from the stored refusals and from what the peers remember.
+//! * `restore` lets the members of a restored cluster agree on their revision, also before raft runs.
 //! * The `Gate` decides while raft runs. It holds back raft messages, compares the members' data through the
 //!   trait `Host`, and acts on the voters' `Verdict`.
 //!
@@ -22,6 +23,7 @@ mod held;
 mod history;
 mod host;
 mod refusal;
+pub mod restore;
 mod start;
 mod verdict;
 

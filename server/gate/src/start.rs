@@ -20,7 +20,7 @@
 //! runs during step 1. These steps keep wrong data from clients; `Gate::admit` keeps them from raft.
 
 use crate::{
-    Gate, Host, Rank, Refusal, Stop, Verdict, Wait,
+    Gate, Host, Peer, Rank, Refusal, Stop, Verdict, Wait,
     comparison::{Comparison, Round},
     verdict::Stage,
 };
@@ -145,6 +145,30 @@ impl Gate {
     pub async fn check_again(&self, host: &dyn Host) -> Result<(), Stop> {
         let check = self.check(self.background_comparison(host));
         host.in_background(check.boxed()).await.transpose().map(drop)
+    }
+
+    /// Raises the CORRUPT alarm for `peer` if it runs etcd, and has another revision than this member. Returns
+    /// `false` if the peer could not be compared yet. Call it after [`Gate::check_joined`].
+    ///
+    /// Members that were restored with different bumps apply the same log at different revisions. One that runs
+    /// oxetcd stops itself. etcd checks nothing, and the steps above do not ask a minority.
+    pub async fn check_restored_peer(&self, host: &dyn Host, peer: &Peer) -> bool {
+        match host.rank(peer).await {
+            Rank::Ours => return true,
+            Rank::Silent => return false,
+            Rank::OfficialFollower | Rank::OfficialLeader => {}
+        }
+        let comparison = Comparison { compares_hashes: false, ..self.comparison(host, Stage::Joined) };
+        let outcome = comparison.with_peer(peer).await;
+        if outcome.differs() {
+            tracing::error!(
+                "peer-id" = format!("{:x}", peer.id),
+                "a peer was restored with another revision than this member; replace it, and disarm the alarm"
+            );
+            host.raise_alarm(Some(peer.id));
+        }
+        // The proposal of the alarm can be lost, so the caller repeats this until the alarm is applied.
+        outcome.agrees() || host.has_alarm(peer.id)
     }
 
     /// Whether a majority confirms the hash without any member that runs etcd, which serves no writes while

@@ -18,8 +18,8 @@
 //! discarded, and all entries of the batch are replayed from the log.
 
 use crate::{
-    ApplyError, Downgrade, Effects, Failure, Machine, MemberChange, Outcome, Permissions, Response, auth,
-    go_strings,
+    ApplyError, Downgrade, Effects, Failure, Kind, Machine, MemberChange, Outcome, Permissions, Response,
+    auth, bump, go_strings,
     kind::Request,
     meta::{self, Applied},
     v2_apply, v2_request,
@@ -194,6 +194,11 @@ impl ApplyBatch<'_> {
             self.applied = Some(at);
             return Ok((0, Ok(Response::Done), effects));
         }
+        if let Some(clock) = bump::clock_of_entry(&data) {
+            let effects = self.bump(clock)?;
+            self.applied = Some(at);
+            return Ok((0, Ok(Response::Done), effects));
+        }
         let damaged =
             |error: prost::DecodeError| Failure::Entry { index: at.index, message: error.to_string() };
         // v2 and v3 requests share one entry type, and only their encoding tells them apart.
@@ -343,6 +348,15 @@ impl ApplyBatch<'_> {
             self.machine.store().compact(&self.step, request.revision).map_err(ApplyError::Store)?;
         effects.compaction = Some(compaction);
         Ok(Response::Compaction(CompactionResponse { header: self.header() }))
+    }
+
+    /// Skips to a revision that no client has seen, and schedules a compaction there.
+    fn bump(&mut self, clock: i64) -> Result<Effects, Failure> {
+        let store = self.machine.store();
+        let revision = bump::safe_revision(store.revision(), clock);
+        let compaction = store.skip_to(&self.step, revision).inspect_err(|error| self.step.fail(error));
+        let compaction = Some(compaction.map_err(Failure::Store)?);
+        Ok(Effects { kind: Kind::Compaction, compaction, ..Effects::default() })
     }
 
     fn grant(&mut self, grant: &LeaseGrantRequest) -> Outcome {

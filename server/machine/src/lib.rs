@@ -17,6 +17,7 @@
 mod alarms;
 mod auth;
 mod batch;
+pub mod bump;
 mod checkpoint_term;
 mod downgrade;
 mod error;

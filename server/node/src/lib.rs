@@ -45,6 +45,7 @@ mod workers;
 pub use authz::{Context, Credentials, Login, UserSlot, Written};
 pub use autopilot::{PendingMember, Unreached, note_failure};
 pub use clock::unix_nanos;
+pub use coordination::restore::RestoreAgreement;
 pub use error::{Error, ErrorKind};
 pub use fatal::{
     ConfChangeError, DataError, DataLoss, DatastoreError, Divergence, EarlierData, FatalError, KeyFileError,

@@ -13,8 +13,10 @@ mod peer;
 mod peer_certificate;
 mod promote;
 mod raft;
+mod restore;
 mod text;
 pub(crate) mod timeline;
+mod waiting;
 
 use crate::audit::audited;
 use http::{Method, StatusCode};
@@ -30,13 +32,13 @@ use oxetcd_transport::server::{Account, Drained, Handler, Policy, Remote, Respon
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 
-pub(crate) use autopilot::WaitingHttp;
 pub(crate) use decode::Decode;
 pub(crate) use guard::Access;
 pub(crate) use health::check_all;
 pub(crate) use peer_certificate::PeerCertificates;
 pub(crate) use raft::PeerHttp;
 pub(crate) use text::Text;
+pub(crate) use waiting::{Wait, WaitingHttp};
 
 /// The purpose of a listener.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

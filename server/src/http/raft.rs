@@ -2,7 +2,10 @@
 
 use super::{Http, PeerCertificates, Text, internal};
 use hyper::{Request, body::Incoming};
-use oxetcd_node::peer_routes::{AUTOPILOT, LEASE_RENEW};
+use oxetcd_node::{
+    RestoreAgreement,
+    peer_routes::{AUTOPILOT, LEASE_RENEW, RESTORE},
+};
 use oxetcd_transport::server::{Account, Drained, Handler, Policy, Remote, ResponseFuture, boxed};
 use std::sync::Arc;
 use tokio::{runtime::Handle, task::JoinSet};
@@ -11,6 +14,8 @@ use tokio::{runtime::Handle, task::JoinSet};
 pub(crate) struct PeerHttp {
     pub(crate) http: Arc<Http>,
     pub(crate) certificates: PeerCertificates,
+    /// Present if the member can tell a peer that is restored late what the others have agreed on.
+    pub(crate) restore: Option<Arc<RestoreAgreement>>,
     /// The runtime for all requests except raft messages, lease renewals and autopilot reports, which must
     /// not queue behind the others.
     pub(crate) workers: Handle,
@@ -33,6 +38,11 @@ impl Handler for PeerHttp {
         if path == "/raft" || path.starts_with("/raft/") {
             let peers = self.http.member.cluster().transport().clone();
             return boxed(async move { peers.handle(request).await.map(tonic::body::Body::new) });
+        }
+        if path == RESTORE
+            && let Some(agreement) = &self.restore
+        {
+            return super::restore::serve(agreement.clone(), request);
         }
         if path == LEASE_RENEW || path == AUTOPILOT {
             return self.http.handle(request, remote, None);

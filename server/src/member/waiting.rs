@@ -1,55 +1,80 @@
-//! Runs the listeners while autopilot waits to bootstrap or join a cluster.
+//! Runs the peer and metrics listeners while the process waits for its peers, before it can run as a member.
 
 use super::{MemberRuntime, net_limits, sockets::Sockets};
 use crate::{
     Error,
-    http::{Access, Role, WaitingHttp},
+    http::{Access, Role, Wait, WaitingHttp},
 };
-use oxetcd_node::{FatalError, PendingMember, PreparedNode, check_auth_tokens};
+use oxetcd_node::{FatalError, OpenedNode, PreparedNode, check_auth_tokens};
 use oxetcd_transport::server::serve;
 use std::sync::Arc;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-/// Resolves when the member can open its data, and its addresses are free again.
+/// Resolves when autopilot lets the member open its data, and its addresses are free again.
 pub(super) async fn wait_for_cluster(
     node: &mut PreparedNode,
     runtime: &MemberRuntime,
     has_own_engine: bool,
 ) -> Result<(), Error> {
     while let Some(pending) = node.pending_member() {
-        serve_while_waiting(node, pending, runtime, has_own_engine).await?;
+        // Wrong settings and an address in use fail before the cluster is changed.
+        if !has_own_engine {
+            oxetcd_datadir::validate_engine(&node.config().member.backend).map_err(FatalError::from)?;
+        }
+        check_auth_tokens(node.config())?;
+        let sockets = Sockets::bind(node, &runtime.control).await?;
+        Listeners::start(node, sockets, &Wait::Autopilot(pending)).during(node.wait_for_cluster()).await?;
     }
     Ok(())
 }
 
-async fn serve_while_waiting(
-    node: &mut PreparedNode,
-    pending: Arc<PendingMember>,
+/// Lets a restored member agree with its peers on their revision, if it must. Returns it with fresh sockets.
+pub(super) async fn agree_on_revision(
+    node: OpenedNode,
+    sockets: Sockets,
     runtime: &MemberRuntime,
-    has_own_engine: bool,
-) -> Result<(), Error> {
-    // Wrong settings and an address in use fail before the cluster is changed.
-    if !has_own_engine {
-        oxetcd_datadir::validate_engine(&node.config().member.backend).map_err(FatalError::from)?;
-    }
-    check_auth_tokens(node.config())?;
-    // The client sockets are closed at once, so that clients fail over.
-    let Sockets { peer, metrics, .. } = Sockets::bind(node, &runtime.control).await?;
-    let mut servers = JoinSet::new();
-    let over = CancellationToken::new();
-    for (listeners, role) in [(peer, Role::Peer), (metrics, Role::Metrics)] {
-        let http =
-            Arc::new(WaitingHttp { pending: pending.clone(), access: Access::of(node.config()), role });
-        for listener in listeners {
-            servers.spawn(serve(listener, http.clone(), net_limits(node.config()), over.clone()));
-        }
-    }
-    let waited = tokio::select! {
-        waited = node.wait_for_cluster() => waited,
-        Some(Err(panic)) = servers.join_next() => Err(panic.into()),
+) -> Result<(OpenedNode, Sockets), Error> {
+    let agreement = match node.restore_agreement() {
+        Some(agreement) if node.must_agree_on_revision() => agreement,
+        _ => return Ok((node, sockets)),
     };
-    over.cancel();
-    servers.join_all().await;
-    Ok(waited?)
+    let listeners = Listeners::start(node.prepared(), sockets, &Wait::Restore(agreement));
+    let node = listeners.during(node.agree_on_revision()).await?;
+    let sockets = Sockets::bind(node.prepared(), &runtime.control).await?;
+    Ok((node, sockets))
+}
+
+/// The listeners of a waiting process.
+struct Listeners {
+    servers: JoinSet<()>,
+    closing: CancellationToken,
+}
+
+impl Listeners {
+    /// Serves the peer and metrics sockets. The client sockets are closed at once, so that clients fail over.
+    fn start(node: &PreparedNode, sockets: Sockets, wait: &Wait) -> Listeners {
+        let mut servers = JoinSet::new();
+        let closing = CancellationToken::new();
+        for (listeners, role) in [(sockets.peer, Role::Peer), (sockets.metrics, Role::Metrics)] {
+            let access = Access::of(node.config());
+            let http =
+                Arc::new(WaitingHttp { wait: wait.clone(), metrics: node.metrics().clone(), access, role });
+            for listener in listeners {
+                servers.spawn(serve(listener, http.clone(), net_limits(node.config()), closing.clone()));
+            }
+        }
+        Listeners { servers, closing }
+    }
+
+    /// Serves until `wait` ends, and then closes the sockets.
+    async fn during<T>(mut self, wait: impl Future<Output = Result<T, FatalError>>) -> Result<T, FatalError> {
+        let waited = tokio::select! {
+            waited = wait => waited,
+            Some(Err(panic)) = self.servers.join_next() => Err(panic.into()),
+        };
+        self.closing.cancel();
+        self.servers.join_all().await;
+        waited
+    }
 }

@@ -182,6 +182,7 @@ async fn a_database_that_went_back_in_time_halts_the_cluster() {
     ask_until(|| ask::put(&url, "key", "old")).await;
     let backup = block_in_place(|| database.backup());
     ask_until(|| ask::put(&url, "key", "new")).await;
+    let mut seen = revision(&url).await;
     block_in_place(|| database.restore(&backup));
 
     assert!(!cluster.member(0).end().await.success());
@@ -199,22 +200,59 @@ async fn a_database_that_went_back_in_time_halts_the_cluster() {
     cluster.member(0).flags.push("--force-new-cluster".into());
     cluster.restart(0).await;
     assert_eq!(value(&url, "key").await.as_deref(), Some("old"));
+    assert!(revision(&url).await > seen);
 
     // The flag is forgotten. It lifts neither a halt of this member, nor one of a member that has not seen
     // it.
     let sql =
         |sql: &str| block_in_place(|| database.sql(&sql.replace("{s}", Postgres::schema_of(&endpoint))));
     for halt in ["UPDATE {s}.head SET term = 0", "UPDATE {s}.head SET halted = 'by another member'"] {
+        seen = revision(&url).await;
         sql(halt);
         assert!(!cluster.member(0).end().await.success());
         cluster.member(0).launch();
         assert!(cluster.member(0).ready_or_ended().await.is_err(), "a leftover flag must not hide the loss");
         let (passes, report) = check(&endpoint, &["--force-new-cluster"]);
-        assert!(!passes && report.contains("UPDATE head SET halted = NULL"), "{report}");
-        sql("UPDATE {s}.head SET halted = NULL, term = term + 100");
+        assert!(!passes && report.contains("UPDATE head SET halted = 'accepted'"), "{report}");
+        sql("UPDATE {s}.head SET halted = 'accepted', term = term + 100");
         cluster.restart(0).await;
+        assert!(revision(&url).await > seen + 1, "the revision is bumped again");
         ask_until(|| ask::put(&url, "key", "newest")).await;
     }
+}
+
+async fn revision(url: &str) -> i64 {
+    ask_until(|| ask::get(url, "key")).await.header.unwrap().revision
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
+async fn a_forced_start_skips_the_revisions_that_were_lost_while_all_members_were_stopped() {
+    let Some(database) = own_database() else { return };
+    let (mut cluster, _route) = Cluster::start_on(&database.url(), 2, &[]).await;
+    let url = cluster.member(0).url();
+    cluster.put_everywhere("key", "old").await;
+    let backup = block_in_place(|| database.backup());
+    cluster.put_everywhere("key", "lost").await;
+    let seen = revision(&url).await;
+    cluster.stop_each(&[0, 1]).await;
+    block_in_place(|| database.restore(&backup));
+
+    cluster.member(0).flags.push("--force-new-cluster".into());
+    cluster.restart(0).await;
+    cluster.restart(1).await;
+    cluster.assert_everywhere("key", Some("old")).await;
+    let bumped = revision(&url).await;
+    assert!(bumped > seen);
+    assert_eq!(revision(&cluster.member(1).url()).await, bumped);
+    assert!(ask::hash_kv(&url, seen).await.is_err(), "the lost revision is compacted");
+
+    // The bump is durable without a record at its revision, and a forgotten flag does not repeat it.
+    cluster.stop_each(&[1, 0]).await;
+    cluster.restart(0).await;
+    assert_eq!(revision(&url).await, bumped);
+    cluster.put_everywhere("key", "new").await;
+    assert_eq!(revision(&url).await, bumped + 1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

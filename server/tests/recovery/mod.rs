@@ -7,6 +7,7 @@ mod checksum;
 pub(crate) mod corruption;
 pub(crate) mod damage;
 pub(crate) mod lost_entries;
+mod mixed_restore;
 pub(crate) mod old_disks;
 mod replaced_dir;
 mod revisions;

@@ -4,15 +4,14 @@ use crate::harness::{
     ask,
     cluster::{Cluster, program, require_ours},
     network::Index,
-    recovery::NO_RECONFIG_CHECK,
+    recovery::{BUMP, NO_RECONFIG_CHECK},
     verdict::ask_until,
 };
 
-const MARGIN: i64 = 1_000_000_000;
 /// APISIX's JSON library rounds numbers from here on.
 const EXACT_BELOW: i64 = 100_000_000_000_000;
 
-async fn revision(cluster: &mut Cluster, index: Index) -> i64 {
+pub(super) async fn revision(cluster: &mut Cluster, index: Index) -> i64 {
     let url = cluster.member(index).url();
     ask_until(|| ask::get(&url, "key")).await.header.unwrap().revision
 }
@@ -32,10 +31,12 @@ async fn each_restore_of_one_member_continues_above_the_last() {
     let mut file = cluster.backup(0).await;
     let first = file.with_extension("first");
     std::fs::copy(&file, &first).unwrap();
-    for round in 0..4 {
-        // The last two rounds restore a backup whose revision came from the clock.
-        if round == 2 {
-            file = cluster.backup(0).await;
+    for round in 0..5 {
+        // Two rounds restore a backup whose revision came from the clock, and the last one goes back before it.
+        match round {
+            2 => file = cluster.backup(0).await,
+            4 => file.clone_from(&first),
+            _ => {}
         }
         cluster.put_everywhere("key", "lost").await;
         let seen = revision(&mut cluster, 0).await;
@@ -53,23 +54,69 @@ async fn each_restore_of_one_member_continues_above_the_last() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "full tier"]
-async fn restored_members_agree_and_one_with_another_bump_is_refused() {
+async fn each_restore_of_three_members_continues_above_the_last() {
     if !require_ours() {
         return;
     }
     let mut cluster = Cluster::start(3).await;
     cluster.put_everywhere("key", "saved").await;
-    let (file, saved) = (cluster.backup(0).await, revision(&mut cluster, 0).await);
-    for other_bump in [&["--bump-revision=0"][..], &["--bump-revision=2000000000", "--mark-compacted"]] {
-        cluster.restore(&file, &[0, 1, 2], &[]);
-        let initial = cluster.initial_cluster();
-        let odd = cluster.member(2);
-        std::fs::remove_dir_all(odd.data_dir()).unwrap();
-        odd.restore(&file, &initial, other_bump);
-        cluster.start_together(&[0, 1]).await;
-        for index in [0, 1] {
-            assert_eq!(revision(&mut cluster, index).await, saved + MARGIN);
+    let mut file = cluster.backup(0).await;
+    for round in 0..4 {
+        if round == 2 {
+            file = cluster.backup(0).await;
         }
+        cluster.put_everywhere("key", "lost").await;
+        let seen = revision(&mut cluster, 0).await;
+        cluster.restore(&file, &[0, 1, 2], &[]);
+        // A member that waits for a majority can be killed at any time.
+        cluster.member(0).launch();
+        cluster.member(0).logs("waiting for a majority of the restored members", 1).await;
+        cluster.kill(0);
+        cluster.start_together(if round == 0 { &[0, 1, 2] } else { &[0, 1] }).await;
+        let restored = revision(&mut cluster, 0).await;
+        assert!((seen + 1..EXACT_BELOW).contains(&restored), "{restored} after {seen}");
+        if round > 0 {
+            cluster.restart(2).await;
+        }
+        cluster.assert_everywhere("key", Some("saved")).await;
+        assert_eq!(revision(&mut cluster, 2).await, restored);
+        assert!(!has_history(&mut cluster, 2).await);
+        cluster.put_everywhere("other", "new").await;
+        cluster.assert_equal_hashes().await;
+    }
+    let last = revision(&mut cluster, 0).await;
+    cluster.crash_and_restart_all().await;
+    assert_eq!(revision(&mut cluster, 1).await, last);
+}
+
+/// Restores all members with `options`, except that the last one gets `odd_options`, and starts the others.
+pub(super) async fn restore_with_odd_member(cluster: &mut Cluster, options: &[&str], odd_options: &[&str]) {
+    cluster.put_everywhere("key", "saved").await;
+    let file = cluster.backup(0).await;
+    cluster.restore(&file, &[0, 1, 2], options);
+    let initial = cluster.initial_cluster();
+    let odd = cluster.member(2);
+    std::fs::remove_dir_all(odd.data_dir()).unwrap();
+    odd.restore(&file, &initial, odd_options);
+    cluster.start_together(&[0, 1]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
+async fn a_member_with_another_bump_gets_the_agreed_data_or_is_refused() {
+    if !require_ours() {
+        return;
+    }
+    let mut cluster = Cluster::start(3).await;
+    restore_with_odd_member(&mut cluster, &[], &["--bump-revision=0"]).await;
+    cluster.restart(2).await;
+    assert_eq!(revision(&mut cluster, 2).await, revision(&mut cluster, 0).await);
+
+    // An explicit bump is exact, so the members cannot replace it.
+    for odd_options in [&["--bump-revision=0"][..], &[]] {
+        let saved = revision(&mut cluster, 0).await + 1;
+        restore_with_odd_member(&mut cluster, &BUMP, odd_options).await;
+        assert_eq!(revision(&mut cluster, 1).await, saved + 1_000_000);
         let odd = cluster.member(2);
         odd.launch();
         assert!(odd.ready_or_ended().await.is_err(), "it serves: {}", odd.log());
@@ -98,7 +145,11 @@ async fn a_forced_start_bumps_the_revision_only_if_it_may_lack_writes() {
         cluster.assert_everywhere("key", Some("kept")).await;
         let forced = revision(&mut cluster, 0).await;
         assert_eq!(has_history(&mut cluster, 0).await, size == 2);
-        assert!(if size == 2 { forced == seen } else { (seen + MARGIN / 20..MARGIN / 2).contains(&forced) });
+        assert!(if size == 2 {
+            forced == seen
+        } else {
+            (seen + 1_000_000_000..EXACT_BELOW).contains(&forced)
+        });
 
         // The bump is durable, and reaches a new member.
         cluster.kill(0);

@@ -11,7 +11,7 @@ use crate::{
     progress, time,
 };
 use oxetcd_archive::{Archive, Error, Identities, Store, Target};
-use oxetcd_datadir::bump::safe_revision;
+use oxetcd_datadir::bump::{clock, safe_revision};
 use std::{path::PathBuf, time::SystemTime};
 
 static HISTORY: Flag = Flag::text("history", "", "use only the history whose name starts with this");
@@ -111,7 +111,7 @@ async fn restore(invocation: &mut Invocation) -> Result<(), Failure> {
             "Warning: the archive has {histories} histories, and {id} was used; see `etcdutl archive list` and --history"
         );
     }
-    let bump = safe_revision(restored.highest_revision, Some(SystemTime::now())) - restored.reached.revision;
+    let bump = safe_revision(restored.highest_revision, clock(SystemTime::now())) - restored.reached.revision;
     show(&invocation.out, style, &report::Reached { restored: &restored, output: &output, bump })
 }
 

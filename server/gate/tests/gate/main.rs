@@ -3,6 +3,7 @@
 mod admission;
 mod boot;
 mod held;
+mod restore;
 mod scripted;
 mod simulation;
 mod start;

@@ -114,11 +114,6 @@ impl PendingMember {
         self.log.lock().reason.clone()
     }
 
-    /// The metrics of this process.
-    pub fn metrics(&self) -> &Metrics {
-        &self.metrics
-    }
-
     /// Notes that a member at these comma-separated peer URLs has tried to reach this one by raft.
     pub fn dialed_by(&self, urls: &str) {
         self.callers.lock().add(urls);

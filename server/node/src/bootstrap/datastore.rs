@@ -9,6 +9,7 @@
 //! flush for membership changes, to find this member's id. The replica applies those entries later. See
 //! `docs/design/datastore-log.md` and `docs/design/datastore-records.md`.
 
+use super::datastore_bump;
 use crate::{
     DatastoreError, FatalError,
     datastore_log::{Inbox, Mailbox, Membership, RecordingFlag, reader_id},
@@ -61,14 +62,7 @@ pub(crate) async fn load(config: &Config, leases: LeaseConfig) -> Result<Loaded,
     // This call only reads the halt, because empty evidence halts nothing. Unlike a plain read, it reports a
     // halt only after committing it again, so a halt that exists only on a replaced primary does not count.
     let halted = retry(|| log.halt_if_behind(Evidence::default(), String::new())).await?;
-    if let Some(reason) = halt_to_lift(config, halted)? {
-        retry(|| log.set_halted(None)).await?;
-        tracing::warn!(reason, "resuming the halted cluster; now remove --force-new-cluster");
-    } else if config.member.force_new_cluster {
-        tracing::warn!(
-            "the cluster is not halted; remove --force-new-cluster, which would accept a later loss of data"
-        );
-    }
+    datastore_bump::force(config, &*log, halt_to_lift(config, halted)?).await?;
     let (mailbox, inbox) = Mailbox::new();
     let urls = peer_urls(config);
     let engine = open_engine(config, &records, &mailbox).await?;
@@ -267,7 +261,9 @@ async fn connect(_: &Config) -> Result<Connected, FatalError> {
 }
 
 /// Repeats `call` while it fails for a transient reason.
-async fn retry<T, F: Future<Output = Result<T, StoreError>>>(call: impl Fn() -> F) -> Result<T, FatalError> {
+pub(super) async fn retry<T, F: Future<Output = Result<T, StoreError>>>(
+    call: impl Fn() -> F,
+) -> Result<T, FatalError> {
     let mut attempts = 0;
     loop {
         match call().await {

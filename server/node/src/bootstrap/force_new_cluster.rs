@@ -139,7 +139,10 @@ pub(super) fn run(
     // A new log is not rewritten, so it keeps all of its initial members. The startup still counts as forced,
     // and the same flag at the next startup counts as repeated.
     if let (Start::Forced, Some(membership)) = (start, membership) {
-        if is_durable && flag.is_some_and(|flag| boot::may_lack_writes(&facts, flag)) {
+        // A restored member that has never had a leader may still have its provisional revision.
+        let is_provisional =
+            Marker::Restored.exists(snap_dir) && boot::is_fresh(log.restored.hard_state.term());
+        if is_durable && (is_provisional || flag.is_some_and(|flag| boot::may_lack_writes(&facts, flag))) {
             Marker::BumpPending.store(snap_dir, "")?;
         }
         rewrite(log, pending_change, &membership)?;

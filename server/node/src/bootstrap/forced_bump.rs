@@ -1,5 +1,5 @@
 //! Bumps the revision after `--force-new-cluster`, if the other members may have acknowledged writes that this
-//! one lacks. Clients may have seen the revisions of those writes; see [`oxetcd_datadir::bump`].
+//! one lacks. Clients may have seen the revisions of those writes; see [`oxetcd_machine::bump`].
 //!
 //! etcd's log has no entry for a bump, so it happens before the member runs. The log is applied to its end, and
 //! a snapshot replaces it. A member that joins later therefore receives the bumped database, and does not replay
@@ -11,10 +11,8 @@ use oxetcd_datadir::{Export, bump, encode_state, members::Membership};
 use oxetcd_machine::{Machine, meta::Applied};
 use oxetcd_mvcc::{Compaction, Progress};
 use oxetcd_storage::{Buffer, Durability};
+use std::time::SystemTime;
 
-/// The revisions that are skipped. If the operator then restores an earlier backup after all, the margin of that
-/// restore must still lead beyond them.
-const SKIPPED: i64 = bump::MARGIN / 10;
 /// The write buffer is committed after this many entries, or records of a compaction.
 const BATCH: usize = 1000;
 
@@ -62,11 +60,9 @@ impl ForcedData {
         }
         // The process that stored the marker may have died before it rewrote the log.
         if membership.members.keys().eq([&member_id]) {
-            let revision = machine.store().revision() + SKIPPED;
+            let revision = bump::safe_revision(machine.store().revision(), bump::clock(SystemTime::now()));
             bump::in_place(buffer, revision)?;
-            let snapshot = Export::new(buffer.checkpoint()?)?.raft_snapshot()?;
-            snapshots.save(&snapshot)?;
-            wal.save_snapshot(&snapshot_record(&snapshot))?;
+            replace_log(buffer, snapshots, &mut wal)?;
             tracing::warn!(
                 revision,
                 "bumped the revision and compacted the history, because the removed members may have had later writes"
@@ -74,6 +70,13 @@ impl ForcedData {
         }
         Ok(wal.close()?)
     }
+}
+
+/// Replaces the applied entries by a snapshot, so that any other member needs a copy of the database.
+pub(super) fn replace_log(buffer: &Buffer, snapshots: &SnapStore, wal: &mut Wal) -> Result<(), FatalError> {
+    let snapshot = Export::new(buffer.checkpoint()?)?.raft_snapshot()?;
+    snapshots.save(&snapshot)?;
+    Ok(wal.save_snapshot(&snapshot_record(&snapshot))?)
 }
 
 fn finish(compaction: Option<Compaction>, buffer: &Buffer) -> Result<(), FatalError> {

@@ -12,7 +12,9 @@
 //!
 //! Begin with `open`, which has the order of a start and calls most other modules.
 
+mod agreed_bump;
 pub(crate) mod datastore;
+mod datastore_bump;
 pub(crate) mod dry_run;
 pub(crate) mod earlier_data;
 mod force_new_cluster;
@@ -31,5 +33,5 @@ mod stop_export;
 pub(crate) use force_new_cluster::{Address, Forcing, Ids};
 pub(crate) use held_dir::HeldDir;
 use metered_disk::{DiskTimes, MeteredDisk};
-pub(crate) use open::{BootOptions, Booted, Joining, boot, is_small_store};
+pub(crate) use open::{BootOptions, Booted, Joining, boot, bump_as_agreed, is_small_store};
 pub(crate) use stop_export::StopExport;

@@ -20,7 +20,7 @@
 //! 7. After a forced start that may have lost writes, it bumps the revision, and begins again.
 
 use super::{
-    DiskTimes, HeldDir, MeteredDisk, StopExport,
+    DiskTimes, HeldDir, MeteredDisk, StopExport, agreed_bump,
     force_new_cluster::{self, Forcing},
     forced_bump::ForcedData,
     install, leftovers,
@@ -29,10 +29,11 @@ use super::{
     members::{self, MemberStart},
     rollback::Rollback,
 };
-use crate::{DataError, FatalError, advice::overrule};
+use crate::{DataError, FatalError, advice::overrule, coordination::restore::Restore};
 use oxetcd_config::ClusterConfig;
 use oxetcd_consensus::{
-    Disk, Node, NodeConfig, OsDisk, SnapStore, Wal, WalOptions, internal::WalEntries, replica::Start,
+    Disk, Node, NodeConfig, OsDisk, SnapStore, Wal, WalOptions, internal::WalEntries, raftpb::HardState,
+    replica::Start,
 };
 use oxetcd_datadir::{
     DatadirError, EngineDir, EngineOptions, Finding, Marker, checksum_file, index_cache::IndexCache,
@@ -130,6 +131,8 @@ pub(crate) struct Booted {
 pub(crate) struct OpenedWal {
     pub(crate) writer: Wal,
     pub(crate) entries: WalEntries,
+    /// The term, the vote and the commit index when it was opened.
+    pub(crate) hard_state: HardState,
     pub(crate) dir: PathBuf,
 }
 
@@ -182,6 +185,21 @@ pub(crate) fn boot(
     data.bump(wal.writer, wal.entries, &snapshots.store, options.cluster.max_learners)?;
     Marker::BumpPending.clear(&snap_dir).map_err(|source| DataError::CleanUp { dir: snap_dir, source })?;
     Ok(Booted { is_forced, ..open(options, cache_limit_bytes, None)? })
+}
+
+/// Bumps the data of a restored member to the `revision` that the members have agreed on, and opens them again.
+///
+/// # Errors
+/// When the data directory cannot be written.
+pub(crate) fn bump_as_agreed(
+    booted: Booted,
+    restore: Restore,
+    revision: i64,
+    options: &BootOptions,
+    cache_limit_bytes: usize,
+) -> Result<Booted, FatalError> {
+    agreed_bump::run(booted, restore, revision)?;
+    open(options, cache_limit_bytes, None)
 }
 
 /// Without `forcing`, neither `--force-new-cluster` nor a stored refusal is looked at.
@@ -250,6 +268,7 @@ fn open(
     let snapshot_index = log.restored.snapshot_index;
     // A running cluster takes its snapshots in later terms, because its first election begins term 2.
     let is_restored = snapshot_index > 0 && log.restored.snapshot_term == 1;
+    let hard_state = log.restored.hard_state;
     let node =
         Node::on_wal(&node_config(options, log.member_id, applied), log.restored, log.entries.clone())?;
     // The data have passed every check, so the files that they replace are no longer needed. A new generation
@@ -275,7 +294,7 @@ fn open(
         is_restored,
         remotes: options.joining.as_ref().map(|joining| joining.members.clone()).unwrap_or_default(),
         node,
-        wal: OpenedWal { writer: log.wal, entries: log.entries, dir: wal_dir },
+        wal: OpenedWal { writer: log.wal, entries: log.entries, hard_state, dir: wal_dir },
         machine,
         index_cache,
         home,

@@ -13,6 +13,7 @@ pub(crate) mod membership;
 pub(crate) mod origin;
 pub(crate) mod publish;
 pub(crate) mod quorum;
+pub(crate) mod restore;
 mod transfer;
 pub(crate) mod version_monitor;
 pub(crate) mod versions;

@@ -20,6 +20,8 @@ pub enum DataError {
     CreateDir { dir: PathBuf, source: io::Error },
     #[error("cannot clean up {}: {source}", dir.display())]
     CleanUp { dir: PathBuf, source: io::Error },
+    #[error("cannot store the vote on the restored revision in {}: {source}", path.display())]
+    Vote { path: PathBuf, source: io::Error },
     #[error(
         "the data dir {} is in use: another process, of this program or of etcd, has locked {}",
         dir.display(), locked.display()

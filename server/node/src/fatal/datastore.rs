@@ -55,11 +55,10 @@ impl DatastoreError {
 
 fn how_to_lift(reason: &str) -> &'static str {
     if DatastoreError::is_lifted_by_flag(reason) {
-        "start one member once with --force-new-cluster. Before clients return, restore its snapshot into a new schema, \
-         so that no revision is used twice; see docs/postgres.md"
+        "start one member once with --force-new-cluster"
     } else {
-        "run `UPDATE head SET halted = NULL` in the cluster's schema; also remove --force-new-cluster, which was set \
-         before this halt and does not clear it"
+        "run `UPDATE head SET halted = 'accepted'` in the cluster's schema, because --force-new-cluster was set before \
+         this halt and does not clear it. Then start one member once with that flag, and remove the flag"
     }
 }
 

@@ -8,9 +8,12 @@
 use super::{Integrity, deferred};
 use crate::{FatalError, raft_log::PeerGate};
 use futures::{StreamExt, TryStreamExt, stream};
-use oxetcd_gate::{Sender, StartCheck, Stop};
-use std::sync::Arc;
+use oxetcd_gate::{Host, Sender, StartCheck, Stop};
+use std::{sync::Arc, time::Duration};
 use tokio::sync::mpsc::UnboundedReceiver;
+
+/// The first and the longest pause between two attempts to compare a restored peer.
+const RESTORED_PEER_PAUSES: [Duration; 2] = [Duration::from_millis(100), Duration::from_secs(5)];
 
 /// Spawns the task that checks each of `senders`, the peers whose messages are being held back. `committed`
 /// is the commit index in this member's own log at startup.
@@ -58,6 +61,33 @@ pub(crate) async fn check_joined(integrity: &Arc<Integrity>, check: StartCheck) 
         });
     }
     Ok(())
+}
+
+/// Compares the revision of each other voter once, as soon as it connects, if the log begins with a restore whose
+/// members may differ in their bumps. A large store without a bump is left to the periodic checks, because etcd would
+/// stall for a scan.
+pub(crate) async fn check_restored_peers(integrity: Arc<Integrity>) {
+    let Some(gate) = integrity.gate.as_ref().filter(|gate| gate.is_restored) else { return };
+    let host = &*integrity;
+    if host.database.machine().store().bump_revision().is_none() && !host.has_small_store() {
+        return;
+    }
+    let check = |id: u64| async move {
+        let [first_pause, longest_pause] = RESTORED_PEER_PAUSES;
+        let mut pause = first_pause;
+        while let Some(peer) = host.members().into_iter().find(|peer| peer.id == id) {
+            if host.cluster.transport().active_since(id).is_none() {
+                pause = first_pause;
+            } else if gate.core.check_restored_peer(host, &peer).await {
+                return;
+            } else {
+                pause = longest_pause.min(pause * 2);
+            }
+            tokio::time::sleep(pause).await;
+        }
+    };
+    let checks: Vec<_> = host.other_voters().0.into_iter().map(|peer| check(peer.id)).collect();
+    futures::future::join_all(checks).await;
 }
 
 /// Compares this member's hash with the voters', and stops the member if a majority differs.

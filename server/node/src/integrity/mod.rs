@@ -27,7 +27,7 @@ mod verdict;
 
 pub(crate) use bump::restore_bump_marker;
 pub(crate) use check::check_periodically;
-pub(crate) use gate::{admit_peers, check_joined, check_start};
+pub(crate) use gate::{admit_peers, check_joined, check_restored_peers, check_start};
 
 use crate::{
     cluster_view::ClusterView, database::Database, log_client::LogClient, raft_log::PeerGate, tasks::Tasks,

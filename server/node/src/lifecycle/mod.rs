@@ -4,7 +4,8 @@
 //!    for each other. With autopilot, the caller instead serves [`PreparedNode::pending_member`] during
 //!    [`PreparedNode::wait_for_cluster`].
 //! 2. The caller binds its sockets, so that an address in use is reported before any data is written.
-//! 3. [`PreparedNode::open`] opens the data directory, and [`OpenedNode::run`] starts the threads.
+//! 3. [`PreparedNode::open`] opens the data directory. After a restore of several members, the caller serves
+//!    [`OpenedNode::restore_agreement`] during [`OpenedNode::agree_on_revision`]. [`OpenedNode::run`] starts the threads.
 //! 4. The caller serves peers and metrics. [`RunningNode::join_cluster`] needs the peers to elect a leader.
 //! 5. The caller serves clients.
 //!

@@ -5,10 +5,14 @@ use crate::{
     FatalError, SettingError,
     autopilot::{self, MemberFiles, Outcome, PendingMember},
     bootstrap::{
-        Address, BootOptions, Booted, Forcing, Joining, boot,
+        Address, BootOptions, Booted, Forcing, Joining, boot, bump_as_agreed,
         datastore::{self, Loaded},
     },
-    coordination::{data_loss::Returning, discover, join, quorum},
+    coordination::{
+        data_loss::Returning,
+        discover, join, quorum,
+        restore::{Proposing, RestoreAgreement},
+    },
     observe::transport::{count_refusals, count_reloads},
     overload::MemoryBudget,
     peer::PeerClient,
@@ -16,6 +20,7 @@ use crate::{
     tls::Secure,
 };
 use oxetcd_config::{ClusterState, Config};
+use oxetcd_gate::restore::Decision;
 use oxetcd_metrics::Metrics;
 use oxetcd_storage::EngineFactory;
 use oxetcd_tls::ServerTls;
@@ -125,7 +130,11 @@ impl PreparedNode {
         }
         if config.datastore.endpoint.is_some() {
             let loaded = datastore::load(config, lease_config(config)).await?;
-            return Ok(OpenedNode { prepared: self, data: Data::Datastore(Box::new(loaded)) });
+            return Ok(OpenedNode {
+                prepared: self,
+                data: Data::Datastore(Box::new(loaded)),
+                agreement: None,
+            });
         }
         let joining = self.joining.clone();
         let mut options = BootOptions { joining, factory, ..boot_options(config, &self.metrics) };
@@ -136,7 +145,9 @@ impl PreparedNode {
         let cache_limit_bytes = MemoryBudget::of(config).cache_bytes();
         let has_quorum = quorum::blocking_probe(self.client.clone(), config.raft.request_timeout());
         let address = Address::of(config);
-        let open = move || boot(&options, cache_limit_bytes, &Forcing { address, has_quorum: &has_quorum });
+        let first_options = options.clone();
+        let open =
+            move || boot(&first_options, cache_limit_bytes, &Forcing { address, has_quorum: &has_quorum });
         let booted = tokio::task::spawn_blocking(open).await??;
         self.config.member.force_new_cluster = booted.is_forced;
         let config = &self.config;
@@ -144,7 +155,8 @@ impl PreparedNode {
             Returning::new(&booted).verify(config, &self.client).await?;
         }
         MemberFiles::of(config).opened(config, &booted)?;
-        Ok(OpenedNode { prepared: self, data: Data::Files(Box::new(booted)) })
+        let agreement = RestoreAgreement::load(booted.stop_export.snap_dir.path(), &booted);
+        Ok(OpenedNode { prepared: self, data: Data::Files(Box::new(booted), Box::new(options)), agreement })
     }
 }
 
@@ -152,14 +164,65 @@ impl PreparedNode {
 pub struct OpenedNode {
     prepared: PreparedNode,
     data: Data,
+    agreement: Option<Arc<RestoreAgreement>>,
 }
 
 enum Data {
-    Files(Box<Booted>),
+    /// The options are those with which the files were opened.
+    Files(Box<Booted>, Box<BootOptions>),
     Datastore(Box<Loaded>),
 }
 
 impl OpenedNode {
+    /// The member's settings and certificates.
+    pub fn prepared(&self) -> &PreparedNode {
+        &self.prepared
+    }
+
+    /// Present if the member was restored as one of several. Its peers may ask for its vote at any later time.
+    pub fn restore_agreement(&self) -> Option<Arc<RestoreAgreement>> {
+        self.agreement.clone()
+    }
+
+    /// Whether [`OpenedNode::agree_on_revision`] has anything to do.
+    pub fn must_agree_on_revision(&self) -> bool {
+        matches!((&self.data, &self.agreement), (Data::Files(booted, _), Some(agreement)) if agreement.is_pending(booted))
+    }
+
+    /// Waits until a majority of the restored members has agreed on a revision, and bumps the data to it.
+    ///
+    /// # Errors
+    /// When the data directory cannot be written, or the member was restored beside its running cluster.
+    pub async fn agree_on_revision(self) -> Result<OpenedNode, FatalError> {
+        let OpenedNode { prepared, data, agreement } = self;
+        let (mut booted, options, agreement) = match (data, agreement) {
+            (Data::Files(booted, options), Some(agreement)) if agreement.is_pending(&booted) => {
+                (booted, options, agreement)
+            }
+            (data, agreement) => return Ok(OpenedNode { prepared, data, agreement }),
+        };
+        let id = booted.member_id;
+        let mut peers = booted.machine.members().list();
+        peers.retain(|member| member.id != id);
+        let request_timeout = prepared.config.raft.request_timeout();
+        let proposing =
+            Proposing { agreement: &agreement, id, peers, client: &prepared.client, request_timeout };
+        match proposing.decide().await? {
+            Decision::Bump(revision) => {
+                let restore = agreement.restore();
+                let options = options.clone();
+                let cache_limit_bytes = MemoryBudget::of(&prepared.config).cache_bytes();
+                let bump = move || bump_as_agreed(*booted, restore, revision, &options, cache_limit_bytes);
+                booted = Box::new(tokio::task::spawn_blocking(bump).await??);
+            }
+            Decision::Keep => tracing::warn!(
+                "keeping the revision that the restore has set, because the quorum needs a member that runs etcd or \
+                 was restored in another way"
+            ),
+        }
+        Ok(OpenedNode { prepared, data: Data::Files(booted, options), agreement: Some(agreement) })
+    }
+
     /// Starts the member's threads, and its tasks on the current tokio runtime. They carry heartbeats and
     /// votes, so clients are best served on another one.
     ///
@@ -167,14 +230,15 @@ impl OpenedNode {
     /// When the token settings are unusable, or a thread cannot be started.
     pub fn run(self) -> Result<RunningNode, FatalError> {
         let PreparedNode { config, tls, metrics, .. } = self.prepared;
-        let committed = if let Data::Files(booted) = &self.data { booted.node.commit() } else { 0 };
+        let committed = if let Data::Files(booted, _) = &self.data { booted.node.commit() } else { 0 };
         let (started, stop_export) = match self.data {
-            Data::Files(booted) => {
+            Data::Files(booted, _) => {
                 let (started, stop_export) = run(&config, *booted, metrics, tls.dialer)?;
                 (started, Some(stop_export))
             }
             Data::Datastore(loaded) => (run_on_datastore(&config, *loaded, metrics, tls.dialer)?, None),
         };
-        Ok(RunningNode::new(started, stop_export, committed, config))
+        let has_agreed_bump = self.agreement.is_some_and(|agreement| agreement.has_bumped());
+        Ok(RunningNode::new(started, stop_export, committed, has_agreed_bump, config))
     }
 }

@@ -19,6 +19,8 @@ pub const V2_FROM_ETCD: &str = "from-etcd";
 /// Returns a process's autopilot report. A POST of peer URLs asks for theirs to be fetched. etcd does not
 /// have this route.
 pub const AUTOPILOT: &str = "/autopilot";
+/// Exchanges the votes on a restored cluster's revision. Only members that take part in that have this route.
+pub const RESTORE: &str = "/members/restore";
 /// Returns a member's term and the speed of its disk, even while that hangs. etcd does not have this route.
 pub const MEMBER_REPORT: &str = "/members/report";
 /// The header of a peer's `/members` response that holds the revision of its bump marker.

@@ -90,6 +90,7 @@ pub fn batch<O: BatchObserver>(
     let mut outcomes = Vec::with_capacity(entries.len());
     let mut changes = Vec::new();
     let mut events = Vec::new();
+    let mut has_compaction = false;
     let mut applied = host.applied();
     let mut batch = machine.begin(host.now_ms());
     let revision_before = machine.store().revision();
@@ -132,6 +133,7 @@ pub fn batch<O: BatchObserver>(
         // reach the engine ahead of the entry that has ordered them.
         if let Some(compaction) = effects.compaction {
             host.compact(machine, compaction);
+            has_compaction = true;
         }
         if effects.auth.is_some() {
             host.update_logins(effects.auth, machine.auth());
@@ -165,6 +167,10 @@ pub fn batch<O: BatchObserver>(
     host.release_reads(applied);
     if !events.is_empty() {
         host.hub().publish(events);
+    }
+    // A bump raises the revision without an event, and compacts.
+    if has_compaction && host.hub().revision() < machine.store().revision() {
+        host.hub().reset();
     }
     host.respond(outcomes);
     Ok(())

@@ -1,0 +1,72 @@
+//! All routes of a process that waits for its peers before it can run as a member. It is alive, but not ready.
+
+use super::{Access, EXPOSITION, Role, Text, restore};
+use http::StatusCode;
+use hyper::{Request, body::Incoming};
+use oxetcd_metrics::Metrics;
+use oxetcd_node::{
+    PendingMember, RestoreAgreement,
+    peer_routes::{AUTOPILOT, RESTORE},
+};
+use oxetcd_transport::server::{Account, Drained, Handler, Policy, Remote, ResponseFuture, boxed};
+use std::sync::Arc;
+
+/// What the process waits for.
+#[derive(Clone)]
+pub(crate) enum Wait {
+    /// Autopilot has yet to bootstrap or join a cluster.
+    Autopilot(Arc<PendingMember>),
+    /// The restored members have yet to agree on their revision.
+    Restore(Arc<RestoreAgreement>),
+}
+
+/// Serves the peer or metrics listeners during a [`Wait`].
+pub(crate) struct WaitingHttp {
+    pub(crate) wait: Wait,
+    pub(crate) metrics: Arc<Metrics>,
+    pub(crate) access: Access,
+    pub(crate) role: Role,
+}
+
+impl WaitingHttp {
+    fn route<B>(&self, request: &Request<B>) -> Text {
+        let unavailable = |reason: String| Text::error(StatusCode::SERVICE_UNAVAILABLE, reason);
+        match (self.role, request.uri().path(), &self.wait) {
+            (Role::Metrics, "/livez", _) => Text::ok("ok\n"),
+            (Role::Metrics, "/metrics", _) => Text::ok(self.metrics.render()).with_type(EXPOSITION),
+            (_, _, Wait::Restore(_)) => {
+                unavailable("waiting for a majority of the restored members".to_owned())
+            }
+            (Role::Peer, AUTOPILOT, Wait::Autopilot(pending)) => {
+                Text::ok(pending.report()).with_type("application/json")
+            }
+            (Role::Peer, _, Wait::Autopilot(pending)) => {
+                if let Some(urls) = request.headers().get("x-peerurls").and_then(|urls| urls.to_str().ok()) {
+                    pending.dialed_by(urls);
+                }
+                // Omits the reason, which changes: the dialing peer logs every new error text.
+                unavailable("autopilot waits".to_owned())
+            }
+            (_, _, Wait::Autopilot(pending)) => unavailable(format!("autopilot waits: {}", pending.reason())),
+        }
+    }
+}
+
+impl Handler for WaitingHttp {
+    fn handle(self: &Arc<Self>, request: Request<Incoming>, _: Remote, _: Option<Account>) -> ResponseFuture {
+        let response = match (self.access.intercept(&request), &self.wait) {
+            (Some(intercepted), _) => intercepted,
+            (None, Wait::Restore(agreement))
+                if self.role == Role::Peer && request.uri().path() == RESTORE =>
+            {
+                return restore::serve(agreement.clone(), request);
+            }
+            (None, _) => self.route(&request).into_response(),
+        };
+        Drained::serve(request, |_| boxed(async { response }))
+    }
+
+    fn policy(self: &Arc<Self>) -> Policy {
+        Policy::unbudgeted(if self.role == Role::Peer { "peer" } else { "client" })
+    }
+}
