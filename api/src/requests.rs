@@ -76,9 +76,29 @@ impl Compare {
         Self::equal(key, CompareTarget::Value, TargetUnion::Value(value.into()))
     }
 
+    /// Whether the key's value sorts before `value`, byte by byte. False for a key that does not exist.
+    pub fn value_lt(key: impl Into<Bytes>, value: impl Into<Bytes>) -> Self {
+        Self::value_eq(key, value).with_result(CompareResult::Less)
+    }
+
+    /// Whether the key's value sorts after `value`, byte by byte. False for a key that does not exist.
+    pub fn value_gt(key: impl Into<Bytes>, value: impl Into<Bytes>) -> Self {
+        Self::value_eq(key, value).with_result(CompareResult::Greater)
+    }
+
     /// Whether the key has this version: the number of puts since its creation, or 0 if it does not exist.
     pub fn version_eq(key: impl Into<Bytes>, version: i64) -> Self {
         Self::equal(key, CompareTarget::Version, TargetUnion::Version(version))
+    }
+
+    /// Whether the key has a lower version. A key that does not exist has version 0.
+    pub fn version_lt(key: impl Into<Bytes>, version: i64) -> Self {
+        Self::version_eq(key, version).with_result(CompareResult::Less)
+    }
+
+    /// Whether the key has a higher version. A key that does not exist has version 0.
+    pub fn version_gt(key: impl Into<Bytes>, version: i64) -> Self {
+        Self::version_eq(key, version).with_result(CompareResult::Greater)
     }
 
     /// Whether the key was last written at this revision.
@@ -86,9 +106,34 @@ impl Compare {
         Self::equal(key, CompareTarget::Mod, TargetUnion::ModRevision(revision))
     }
 
+    /// Whether the key was last written before this revision. A key that does not exist has revision 0.
+    pub fn mod_revision_lt(key: impl Into<Bytes>, revision: i64) -> Self {
+        Self::mod_revision_eq(key, revision).with_result(CompareResult::Less)
+    }
+
+    /// Whether the key was last written after this revision. A key that does not exist has revision 0.
+    pub fn mod_revision_gt(key: impl Into<Bytes>, revision: i64) -> Self {
+        Self::mod_revision_eq(key, revision).with_result(CompareResult::Greater)
+    }
+
     /// Whether the key was created at this revision; 0: it does not exist.
     pub fn create_revision_eq(key: impl Into<Bytes>, revision: i64) -> Self {
         Self::equal(key, CompareTarget::Create, TargetUnion::CreateRevision(revision))
+    }
+
+    /// Whether the key was created before this revision. A key that does not exist has revision 0.
+    pub fn create_revision_lt(key: impl Into<Bytes>, revision: i64) -> Self {
+        Self::create_revision_eq(key, revision).with_result(CompareResult::Less)
+    }
+
+    /// Whether the key was created after this revision. A key that does not exist has revision 0.
+    pub fn create_revision_gt(key: impl Into<Bytes>, revision: i64) -> Self {
+        Self::create_revision_eq(key, revision).with_result(CompareResult::Greater)
+    }
+
+    /// Whether the key is attached to this lease. A key that has no lease, or does not exist, has lease 0.
+    pub fn lease_eq(key: impl Into<Bytes>, lease: LeaseId) -> Self {
+        Self::equal(key, CompareTarget::Lease, TargetUnion::Lease(lease))
     }
 
     /// Whether the key does not exist.
@@ -98,7 +143,11 @@ impl Compare {
 
     /// Whether the key exists.
     pub fn exists(key: impl Into<Bytes>) -> Self {
-        Compare { result: CompareResult::Greater as i32, ..Self::absent(key) }
+        Self::create_revision_gt(key, 0)
+    }
+
+    fn with_result(self, result: CompareResult) -> Self {
+        Compare { result: result as i32, ..self }
     }
 
     fn equal(key: impl Into<Bytes>, target: CompareTarget, value: TargetUnion) -> Self {

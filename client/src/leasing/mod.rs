@@ -32,9 +32,7 @@ use owner::Owner;
 use oxetcd_api::{
     LeaseId,
     etcdserverpb::{
-        Compare, PutRequest, RangeRequest, RangeResponse, ResponseOp, TxnRequest,
-        compare::{CompareTarget, TargetUnion},
-        response_op::Response,
+        Compare, PutRequest, RangeRequest, RangeResponse, ResponseOp, TxnRequest, response_op::Response,
     },
 };
 use std::sync::Arc;
@@ -127,13 +125,14 @@ impl Leasing {
         let marker = self.markers.key(&ticket.key);
         let read = RangeRequest::key(ticket.key.clone());
         let acquiring = |conditions: Vec<Compare>| {
-            TxnRequest::when(conditions.into_iter().chain([has_lease(ticket.key.clone(), 0)]))
+            TxnRequest::when(conditions.into_iter().chain([Compare::lease_eq(ticket.key.clone(), 0)]))
                 .and_then(read.clone())
                 .and_then(PutRequest::new(marker.clone(), "").with_lease(ticket.lease))
         };
         // A dropped call may have left our own marker. Putting it again fences any dropped write still in
         // flight.
-        let is_ours = vec![has_lease(marker.clone(), ticket.lease), Compare::value_eq(marker.clone(), "")];
+        let is_ours =
+            vec![Compare::lease_eq(marker.clone(), ticket.lease), Compare::value_eq(marker.clone(), "")];
         let txn = acquiring(vec![Compare::absent(marker.clone())])
             .or_else(acquiring(is_ours).or_else(read.clone()));
         let mut done = keys.txn(txn).await.inspect_err(|_| self.owner.cache.evict(&ticket.key))?;
@@ -155,14 +154,6 @@ impl Leasing {
     /// The keys, for several calls that share one time limit.
     fn keys_with_deadline(&self) -> Namespace {
         self.keys.with_client(self.keys.client().with_fixed_deadline())
-    }
-}
-
-fn has_lease(key: Bytes, lease: LeaseId) -> Compare {
-    Compare {
-        target: CompareTarget::Lease as i32,
-        target_union: Some(TargetUnion::Lease(lease)),
-        ..Compare::absent(key)
     }
 }
 
