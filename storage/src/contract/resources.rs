@@ -138,7 +138,9 @@ pub(super) fn defragment_without_space<S: Subject>(subject: &S, dir: &Path) {
     while file.write_all(&[0; 1 << 16]).is_ok() {}
     // Free 1.5 MiB: enough for the defragmentation to start, but not to finish.
     file.set_len(file.metadata().expect("look").len() - (3 << 19)).expect("truncate");
-    engine.defragment().expect_err("3 MiB of records were copied into 1.5 MiB");
+    let outcome = engine.defragment();
+    // An engine whose files do not shrink may copy nothing, as the default `defragment` does.
+    assert!(outcome.is_err() || !subject.shrinks(), "3 MiB of records were copied into 1.5 MiB");
     file.set_len(0).expect("truncate");
     let mut batch = Batch::new();
     engine.commit(batch.put(Table::Meta, "after", "1"), Durability::Synced).expect("commit");
