@@ -59,20 +59,20 @@ pub async fn run(client: Client) -> Result<(), Box<dyn std::error::Error>> {
     let session = Session::new(client.clone(), 60).await?;
     let mut slow = Mutex::new(&session, LOCK);
     slow.lock().await?;
-    let (slow_owner, slow_fence) = slow.is_owner().zip(slow.revision()).ok_or("the lock is held")?;
+    let slow_fence = slow.revision().ok_or("the lock is held")?;
     println!("slow holds the lock and is paused. Its lease expires.");
     client.lease_revoke(LeaseRevokeRequest { id: session.lease() }).await?;
 
     let other = Session::new(client.clone(), 60).await?;
     let mut quick = Mutex::new(&other, LOCK);
     quick.lock().await?;
-    let (quick_owner, quick_fence) = quick.is_owner().zip(quick.revision()).ok_or("the lock is held")?;
+    let quick_fence = quick.revision().ok_or("the lock is held")?;
     println!("quick holds the lock, and works:");
-    println!("  store: written: {}", put_as(&client, quick_owner, balance("written by quick")).await?);
+    println!("  store: written: {}", put_as(&client, quick.fence(), balance("written by quick")).await?);
     printer.print(quick_fence, "quick's page");
 
     println!("slow resumes, unaware that it has lost the lock:");
-    let written = put_as(&client, slow_owner, balance("written by slow")).await?;
+    let written = put_as(&client, slow.fence(), balance("written by slow")).await?;
     println!("  store, in a transaction that compares: written: {written}");
     let printed = printer.print(slow_fence, "slow's page");
     client.put(balance("written by slow")).await?;

@@ -28,7 +28,7 @@ use oxetcd_api::{
         WatchCreateRequest, WatchResponse,
     },
 };
-use oxetcd_concurrency::{ErrorKind, Kv, Leases, Renewal};
+use oxetcd_concurrency::{self as concurrency, ErrorKind, Kv, Leases, Renewal};
 use std::time::{Duration, Instant};
 
 /// Adapts a watch to the stream type of [`Kv::watch`].
@@ -124,6 +124,11 @@ impl Leases for Client {
         .boxed()
     }
 
+    fn time_to_live(&self, lease: LeaseId) -> BoxFuture<'static, Result<i64, concurrency::Error<Error>>> {
+        let client = self.clone();
+        async move { Ok(client.seconds_left(lease).await?) }.boxed()
+    }
+
     fn revoke(&self, lease: LeaseId) -> BoxFuture<'static, Result<(), Error>> {
         let client = self.clone();
         async move { client.lease_revoke(LeaseRevokeRequest { id: lease }).await.map(drop) }.boxed()
@@ -169,6 +174,10 @@ impl Leases for Etcd {
 
     fn keep_alive(&self, lease: LeaseId) -> BoxStream<'static, Renewal> {
         Leases::keep_alive(self.client(), lease)
+    }
+
+    fn time_to_live(&self, lease: LeaseId) -> BoxFuture<'static, Result<i64, concurrency::Error<Error>>> {
+        self.client().time_to_live(lease)
     }
 
     fn revoke(&self, lease: LeaseId) -> BoxFuture<'static, Result<(), Error>> {

@@ -1,13 +1,12 @@
 //! The common calls, with plain arguments and results.
 
-use crate::{Client, Config, Error, ErrorKind, Events, options::Limit};
+use crate::{Client, Config, Error, Events, options::Limit};
 use bytes::Bytes;
 use oxetcd_api::{
     LeaseId,
     etcdserverpb::{
         CompactionRequest, DeleteRangeRequest, LeaseGrantRequest, LeaseLeasesRequest, LeaseRevokeRequest,
-        LeaseTimeToLiveRequest, PutRequest, RangeRequest, RangeResponse, TxnRequest, TxnResponse,
-        WatchCreateRequest,
+        PutRequest, RangeRequest, RangeResponse, TxnRequest, TxnResponse, WatchCreateRequest,
     },
     mvccpb::KeyValue,
 };
@@ -66,7 +65,7 @@ impl Etcd {
     /// Sets a key that is deleted when `lease` ends, and returns the new revision.
     ///
     /// # Errors
-    /// [`ErrorKind::LeaseNotFound`].
+    /// [`ErrorKind::LeaseNotFound`](crate::ErrorKind::LeaseNotFound).
     pub async fn put_with_lease(
         &self,
         key: impl AsRef<[u8]>,
@@ -95,7 +94,7 @@ impl Etcd {
     /// A key as it was at `revision`; 0 is the current one.
     ///
     /// # Errors
-    /// [`ErrorKind::Compacted`], [`ErrorKind::FutureRevision`].
+    /// [`ErrorKind::Compacted`](crate::ErrorKind::Compacted), [`ErrorKind::FutureRevision`](crate::ErrorKind::FutureRevision).
     pub async fn get_at(&self, key: impl AsRef<[u8]>, revision: i64) -> Result<Option<KeyValue>, Error> {
         Ok(self.0.range(RangeRequest { revision, ..RangeRequest::key(copy(key)) }).await?.kvs.pop())
     }
@@ -153,7 +152,7 @@ impl Etcd {
     /// Renews a lease once. [`Client::keep_alive`] does so in the background.
     ///
     /// # Errors
-    /// [`ErrorKind::LeaseNotFound`].
+    /// [`ErrorKind::LeaseNotFound`](crate::ErrorKind::LeaseNotFound).
     pub async fn renew(&self, lease: LeaseId) -> Result<(), Error> {
         self.0.keep_alive_once(lease).await.map(drop)
     }
@@ -161,10 +160,9 @@ impl Etcd {
     /// The seconds until a lease ends.
     ///
     /// # Errors
-    /// [`ErrorKind::LeaseNotFound`].
+    /// [`ErrorKind::LeaseNotFound`](crate::ErrorKind::LeaseNotFound).
     pub async fn time_to_live(&self, lease: LeaseId) -> Result<i64, Error> {
-        let response = self.0.lease_time_to_live(LeaseTimeToLiveRequest { id: lease, keys: false }).await?;
-        if response.ttl < 0 { Err(Error::of_kind(ErrorKind::LeaseNotFound)) } else { Ok(response.ttl) }
+        self.0.seconds_left(lease).await
     }
 
     /// All leases.
@@ -175,7 +173,7 @@ impl Etcd {
     /// Ends a lease, and deletes its keys.
     ///
     /// # Errors
-    /// [`ErrorKind::LeaseNotFound`].
+    /// [`ErrorKind::LeaseNotFound`](crate::ErrorKind::LeaseNotFound).
     pub async fn revoke(&self, lease: LeaseId) -> Result<(), Error> {
         self.0.lease_revoke(LeaseRevokeRequest { id: lease }).await.map(drop)
     }
@@ -183,7 +181,7 @@ impl Etcd {
     /// Discards the history before `revision`.
     ///
     /// # Errors
-    /// [`ErrorKind::Compacted`], [`ErrorKind::FutureRevision`].
+    /// [`ErrorKind::Compacted`](crate::ErrorKind::Compacted), [`ErrorKind::FutureRevision`](crate::ErrorKind::FutureRevision).
     pub async fn compact(&self, revision: i64) -> Result<(), Error> {
         self.0.compact(CompactionRequest { revision, physical: false }).await.map(drop)
     }

@@ -31,6 +31,12 @@ unary_calls! {
 }
 
 impl Client {
+    /// Returns the seconds until a lease ends. A member reports a lease that has ended as -1, and not as an error.
+    pub(crate) async fn seconds_left(&self, id: LeaseId) -> Result<i64, Error> {
+        let response = self.lease_time_to_live(LeaseTimeToLiveRequest { id, keys: false }).await?;
+        if response.ttl < 0 { Err(Error::of_kind(ErrorKind::LeaseNotFound)) } else { Ok(response.ttl) }
+    }
+
     /// Renews a lease once. If the future is dropped, the request may still be applied.
     ///
     /// # Errors

@@ -17,7 +17,7 @@ use oxetcd_api::{
         PutResponse, RangeRequest, RangeResponse, TxnRequest, TxnResponse, WatchCreateRequest, WatchResponse,
     },
 };
-use oxetcd_concurrency::{ErrorKind, Kv, Leases, Renewal};
+use oxetcd_concurrency::{self as concurrency, ErrorKind, Kv, Leases, Renewal};
 use prefix::Prefix;
 use std::time::{Duration, Instant};
 
@@ -195,6 +195,10 @@ impl Leases for Namespace {
 
     fn keep_alive(&self, lease: LeaseId) -> BoxStream<'static, Renewal> {
         Leases::keep_alive(&self.client, lease)
+    }
+
+    fn time_to_live(&self, lease: LeaseId) -> BoxFuture<'static, Result<i64, concurrency::Error<Error>>> {
+        self.client.time_to_live(lease)
     }
 
     fn revoke(&self, lease: LeaseId) -> BoxFuture<'static, Result<(), Error>> {

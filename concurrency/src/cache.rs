@@ -4,6 +4,7 @@ use crate::{ErrorKind, Kv, kv::backoff};
 use bytes::Bytes;
 use futures::{
     StreamExt,
+    future::{Either, select},
     stream::{self, BoxStream},
 };
 use oxetcd_api::{
@@ -14,12 +15,16 @@ use prost::Message;
 use std::{
     collections::BTreeMap,
     fmt, mem,
+    ops::{Bound, RangeBounds},
+    pin::pin,
     sync::{Mutex, PoisonError},
 };
 
 const FIRST_PAGE_KEYS: i64 = 1000;
 /// After a page that is no longer than this, the next page has twice as many keys.
 const SMALL_PAGE_BYTES: usize = 2 << 20;
+/// [`PrefixCache::wait_for`] first gives the watch the backoff of so many failures, which is 40 ms.
+const FIRST_WAIT: u32 = 3;
 
 /// A copy of the keys that start with a prefix, which [`next`](PrefixCache::next) keeps up to date.
 ///
@@ -40,8 +45,12 @@ const SMALL_PAGE_BYTES: usize = 2 << 20;
 /// }
 /// ```
 pub struct PrefixCache<K: Kv> {
+    kv: K,
+    prefix: Bytes,
     keys: BTreeMap<Bytes, KeyValue>,
     revision: i64,
+    /// The changes that were applied and not yet returned, because a call of `wait_for` failed or was dropped.
+    unreported: Vec<Event>,
     /// A stream, so that a call of `next` that is dropped loses no progress. The mutex is never locked: it
     /// only makes the cache `Sync`.
     updates: Mutex<BoxStream<'static, Result<Update, K::Error>>>,
@@ -65,10 +74,11 @@ impl<K: Kv> PrefixCache<K> {
     }
 
     fn start(kv: K, prefix: &[u8], serializable: bool) -> Self {
+        let prefix = Bytes::copy_from_slice(prefix);
         let source =
-            Source { kv, prefix: Bytes::copy_from_slice(prefix), serializable, watch: None, failures: 0 };
-        let updates = stream::unfold(source, |mut source| async move { Some((source.next().await, source)) });
-        PrefixCache { keys: BTreeMap::new(), revision: 0, updates: Mutex::new(updates.boxed()) }
+            Source { kv: kv.clone(), prefix: prefix.clone(), serializable, watch: None, failures: 0 };
+        let updates = Mutex::new(source.into_stream());
+        PrefixCache { kv, prefix, keys: BTreeMap::new(), revision: 0, unreported: Vec::new(), updates }
     }
 
     /// Waits for the next update, applies it, and returns its changes, each with its `prev_kv`. Cancel-safe.
@@ -81,6 +91,67 @@ impl<K: Kv> PrefixCache<K> {
     /// Any error of the store except a compaction. The copy stays as it was. The next call first waits for a
     /// backoff, so it is safe to call it in a loop.
     pub async fn next(&mut self) -> Result<Vec<Event>, K::Error> {
+        if self.unreported.is_empty() {
+            self.update().await?;
+        }
+        Ok(mem::take(&mut self.unreported))
+    }
+
+    /// Applies updates until the copy is at `revision` or later, and returns their changes. Pass the revision of a
+    /// write to see that write in the copy. Cancel-safe.
+    ///
+    /// A watch says nothing about revisions that change only other keys. So if the watch stays silent, this call
+    /// reads the prefix to learn whether the copy is current.
+    ///
+    /// # Errors
+    /// As for [`next`](PrefixCache::next). The next successful call returns the changes that were applied.
+    pub async fn wait_for(&mut self, revision: i64) -> Result<Vec<Event>, K::Error> {
+        let mut silences = FIRST_WAIT;
+        while self.revision < revision {
+            let silence = self.kv.sleep(backoff(silences));
+            let updated = match select(pin!(self.update()), silence).await {
+                Either::Left((outcome, _)) => Some(outcome),
+                Either::Right(_) => None,
+            };
+            match updated {
+                Some(outcome) => outcome?,
+                None => {
+                    silences = silences.saturating_add(1);
+                    self.advance_if_unchanged().await?;
+                }
+            }
+        }
+        Ok(mem::take(&mut self.unreported))
+    }
+
+    /// Moves the copy to the store's current revision, if the store still has the same keys.
+    async fn advance_if_unchanged(&mut self) -> Result<(), K::Error> {
+        if self.revision == 0 {
+            return Ok(());
+        }
+        let newer = RangeRequest {
+            min_mod_revision: self.revision + 1,
+            limit: 1,
+            keys_only: true,
+            ..RangeRequest::prefix(self.prefix.clone())
+        };
+        let response = self.kv.range(newer).await?;
+        // The count ignores the filter. If no key is newer, the same count proves that none was deleted.
+        let is_unchanged = response.kvs.is_empty() && response.count == self.keys.len() as i64;
+        if is_unchanged && response.revision() > self.revision {
+            self.revision = response.revision();
+            // The old watch may still report a key that has come and gone, which would move the copy back.
+            let prefix = self.prefix.clone();
+            let mut source =
+                Source { kv: self.kv.clone(), prefix, serializable: false, watch: None, failures: 0 };
+            source.watch_after(self.revision);
+            self.updates = Mutex::new(source.into_stream());
+        }
+        Ok(())
+    }
+
+    /// Waits for the next update, applies it, and adds its changes to `unreported`.
+    async fn update(&mut self) -> Result<(), K::Error> {
         let updates = self.updates.get_mut().unwrap_or_else(PoisonError::into_inner);
         let (mut events, revision) = match updates.next().await.expect("the stream is endless")? {
             Update::Listed { kvs, revision } => (self.difference(kvs, revision), revision),
@@ -97,7 +168,8 @@ impl<K: Kv> PrefixCache<K> {
             };
         }
         self.revision = revision;
-        Ok(events)
+        self.unreported.append(&mut events);
+        Ok(())
     }
 
     /// Returns the events that turn the copy into `listed`, which is in key order.
@@ -120,6 +192,27 @@ impl<K: Kv> PrefixCache<K> {
     /// Returns all keys of the copy, in order.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = &KeyValue> + ExactSizeIterator {
         self.keys.values()
+    }
+
+    /// Returns the keys of the copy that are within `bounds`, in order, as in `cache.range("jobs/a".."jobs/n")`.
+    /// The bounds include the prefix. A range that ends before it starts is empty.
+    pub fn range<B: AsRef<[u8]>, R: RangeBounds<B>>(
+        &self,
+        bounds: R,
+    ) -> impl DoubleEndedIterator<Item = &KeyValue> + use<'_, K, B, R> {
+        let start = bounds.start_bound().map(AsRef::as_ref);
+        let end = bounds.end_bound().map(AsRef::as_ref);
+        // The map would panic at these bounds.
+        let is_empty = match (start, end) {
+            (Bound::Unbounded, _) | (_, Bound::Unbounded) => false,
+            (Bound::Included(start), Bound::Included(end)) => start > end,
+            (
+                Bound::Included(start) | Bound::Excluded(start),
+                Bound::Included(end) | Bound::Excluded(end),
+            ) => start >= end,
+        };
+        let entries = if is_empty { Default::default() } else { self.keys.range::<[u8], _>((start, end)) };
+        entries.map(|(_, kv)| kv)
     }
 
     /// Returns the revision at which the store equaled the copy, or 0 before the first listing.
@@ -145,6 +238,19 @@ struct Source<K: Kv> {
 }
 
 impl<K: Kv> Source<K> {
+    fn into_stream(self) -> BoxStream<'static, Result<Update, K::Error>> {
+        stream::unfold(self, |mut source| async move { Some((source.next().await, source)) }).boxed()
+    }
+
+    fn watch_after(&mut self, revision: i64) {
+        // With progress notifications, a client resumes a watch of quiet keys at a recent revision.
+        self.watch = Some(self.kv.watch(WatchCreateRequest {
+            start_revision: revision.saturating_add(1),
+            progress_notify: true,
+            ..WatchCreateRequest::prefix(self.prefix.clone())
+        }));
+    }
+
     async fn next(&mut self) -> Result<Update, K::Error> {
         loop {
             let update = match self.watch.take() {
@@ -179,8 +285,7 @@ impl<K: Kv> Source<K> {
             kvs.extend(listing.accept(self.kv.range(RangeRequest { serializable, ..request }).await?));
         }
         self.serializable = false;
-        // With progress notifications, a client resumes a watch of quiet keys at a recent revision.
-        self.watch = Some(self.kv.watch(WatchCreateRequest { progress_notify: true, ..listing.watch() }));
+        self.watch_after(listing.revision());
         Ok(Update::Listed { kvs, revision: listing.revision() })
     }
 }

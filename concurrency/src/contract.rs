@@ -47,6 +47,10 @@ pub async fn leases(store: &impl Leases) {
     let other = "contract/unleased";
     let lease = store.grant(60).await.expect("grant");
     assert!(store.keep_alive(lease).next().await.is_some(), "a live lease is renewed");
+    match store.time_to_live(lease).await {
+        Err(Error::Unsupported(_)) => {}
+        left_s => assert!(matches!(left_s, Ok(1..=60)), "a live lease has at most its TTL left: {left_s:?}"),
+    }
     let put = PutRequest::new(key, "").with_lease(lease);
     write(store, put.clone()).await;
     write(store, ops::touch(key.into())).await;
@@ -54,6 +58,7 @@ pub async fn leases(store: &impl Leases) {
     store.revoke(lease).await.expect("revoke");
     assert_eq!(get(store, key, 0).await, None, "keys end with their lease");
     assert!(store.keep_alive(lease).next().await.is_none(), "a revoked lease is not renewed");
+    assert!(store.time_to_live(lease).await.is_err(), "a revoked lease has no time to live");
     let txn = TxnRequest::default().and_then(PutRequest::new(other, "")).and_then(put);
     assert!(store.txn(txn).await.is_err(), "a put with a revoked lease is refused");
     assert_eq!(get(store, other, 0).await, None, "a refused transaction changes nothing");

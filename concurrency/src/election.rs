@@ -111,9 +111,13 @@ impl<K: Kv> Election<K> {
         self.leading.as_ref()
     }
 
-    /// A comparison that holds while this session leads, for the transactions of a leader.
-    pub fn is_leader(&self) -> Option<Compare> {
-        self.leading.as_ref().map(|leader| Compare::create_revision_eq(leader.key.clone(), leader.rev))
+    /// Returns a comparison for the transactions of a leader. It holds only while this session leads, so it
+    /// fails before the election is won, and after the leadership is lost or given up.
+    pub fn fence(&self) -> Compare {
+        match &self.leading {
+            Some(leader) => Compare::create_revision_eq(leader.key.clone(), leader.rev),
+            None => ops::never(self.queue.clone()),
+        }
     }
 
     /// The header of the last write's response.

@@ -48,6 +48,9 @@ pub enum Error<E> {
     /// The runtime shut down before the store responded.
     #[error("context canceled")]
     Canceled,
+    /// The store does not implement this optional method.
+    #[error("the store does not implement `{0}`; a store that wraps another must forward it")]
+    Unsupported(&'static str),
     /// The transaction's body aborted, with this reason.
     #[error("{0}")]
     Aborted(String),

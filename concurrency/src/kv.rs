@@ -1,13 +1,20 @@
 //! The traits that a store must implement.
 
-use crate::ErrorKind;
-use futures::{FutureExt, channel::oneshot, future::BoxFuture, stream::BoxStream};
+use crate::{Error, ErrorKind};
+use futures::{
+    FutureExt,
+    channel::oneshot,
+    future::{self, BoxFuture},
+    stream::BoxStream,
+};
 use oxetcd_api::{
     LeaseId,
     etcdserverpb::{RangeRequest, RangeResponse, TxnRequest, TxnResponse, WatchCreateRequest, WatchResponse},
 };
 use std::{
+    mem,
     sync::mpsc,
+    task::Poll,
     thread,
     time::{Duration, Instant},
 };
@@ -84,6 +91,20 @@ pub(crate) fn backoff(failures: u32) -> Duration {
     Duration::from_millis(5 << failures.min(9))
 }
 
+/// Lets the executor run other tasks and its timers, on any runtime. A store whose calls complete at once needs
+/// this, or a loop of calls would keep even its own timeout from firing.
+pub async fn yield_now() {
+    let mut has_yielded = false;
+    future::poll_fn(|context| {
+        if mem::replace(&mut has_yielded, true) {
+            return Poll::Ready(());
+        }
+        context.waker().wake_by_ref();
+        Poll::Pending
+    })
+    .await;
+}
+
 /// A store that can grant, renew and revoke leases.
 pub trait Leases: Kv {
     /// Grants a lease with this TTL in seconds.
@@ -95,6 +116,15 @@ pub trait Leases: Kv {
 
     /// Revokes a lease, and deletes its attached keys.
     fn revoke(&self, lease: LeaseId) -> BoxFuture<'static, Result<(), Self::Error>>;
+
+    /// Returns the whole seconds until a lease expires, unless it is renewed. The call does not renew it.
+    ///
+    /// # Errors
+    /// Any error of the store, which is of the kind [`ErrorKind::LeaseNotFound`] if the lease has ended. The
+    /// default returns [`Error::Unsupported`], so a store that wraps another must forward this method.
+    fn time_to_live(&self, _lease: LeaseId) -> BoxFuture<'static, Result<i64, Error<Self::Error>>> {
+        future::err(Error::Unsupported("Leases::time_to_live")).boxed()
+    }
 }
 
 /// A confirmed renewal of a lease.

@@ -33,5 +33,5 @@ pub use stm::{Committed, Isolation, Stm, transact};
 /// What our other crates need of this one. It has no stable API.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::cache::Listing;
+    pub use crate::{cache::Listing, kv::yield_now};
 }

@@ -105,17 +105,13 @@ impl<K: Kv> Mutex<K> {
         self.held.as_ref().is_some_and(|held| !held.released) && self.session.is_alive()
     }
 
-    /// A comparison that holds while the lock is held, for the transactions that it protects. `None` when the
-    /// lock was not taken, which as a list of comparisons would always hold: prefer [`fence`](Mutex::fence).
-    pub fn is_owner(&self) -> Option<Compare> {
-        self.held.as_ref().map(|held| Compare::create_revision_eq(held.key.clone(), held.revision))
-    }
-
-    /// A comparison that holds only while the lock is held: also not before it was taken, or after its
-    /// release.
+    /// Returns a comparison for the transactions that the lock protects. It holds only while the lock is held,
+    /// so it fails before the lock is taken, and after it is lost or released.
     pub fn fence(&self) -> Compare {
-        // No key has a negative create revision, so the fallback never holds.
-        self.is_owner().unwrap_or_else(|| Compare::create_revision_eq(self.queue.clone(), -1))
+        match &self.held {
+            Some(held) => Compare::create_revision_eq(held.key.clone(), held.revision),
+            None => ops::never(self.queue.clone()),
+        }
     }
 
     /// The fencing token, which is higher for each later holder. `None` when the lock was not taken.

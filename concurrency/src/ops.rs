@@ -44,6 +44,11 @@ pub(crate) fn compare_mod_revision(key: Bytes, result: CompareResult, revision: 
     Compare { result: result.into(), ..Compare::mod_revision_eq(key, revision) }
 }
 
+/// Returns a comparison that never holds, because no key has a negative create revision.
+pub(crate) fn never(key: Bytes) -> Compare {
+    Compare::create_revision_eq(key, -1)
+}
+
 /// Raises an existing key's mod revision, and keeps its value and lease.
 pub(crate) fn touch(key: Bytes) -> PutRequest {
     PutRequest { key, ignore_value: true, ignore_lease: true, prev_kv: true, ..PutRequest::default() }
@@ -66,9 +71,8 @@ pub(crate) fn delete_waiting(key: Bytes, at: KeyRevision) -> TxnRequest {
     let queue = key.slice(..key.iter().rposition(|byte| *byte == b'/').map_or(0, |slash| slash + 1));
     // A comparison of a range holds if it holds for every key in it.
     let none_older = Compare {
-        result: CompareResult::Greater.into(),
         range_end: RangeRequest::prefix(queue.clone()).range_end,
-        ..Compare::create_revision_eq(queue, at.created - 1)
+        ..Compare::create_revision_gt(queue, at.created - 1)
     };
     TxnRequest::when([none_older]).or_else(delete_as_of(key, at))
 }

@@ -43,7 +43,8 @@ async fn only_fencing_stops_a_paused_lock_holder() {
     let session = Session::new(slow.clone(), 2).await.expect("a lease can be had");
     let mut slow_lock = Mutex::new(&session, LOCK);
     slow_lock.lock().await.expect("nobody else wants it");
-    let (slow_owner, slow_fence) = slow_lock.is_owner().zip(slow_lock.revision()).expect("it is held");
+    let slow_owner = slow_lock.fence();
+    let slow_fence = slow_lock.revision().expect("it is held");
     assert!(put_as(&slow, slow_owner.clone(), balance("slow, in time")).await.expect("the member is up"));
     assert!(printer.print(slow_fence, "slow's first page"));
 
@@ -51,7 +52,8 @@ async fn only_fencing_stops_a_paused_lock_holder() {
     let other = Session::new(quick.clone(), 60).await.expect("a lease can be had");
     let mut quick_lock = Mutex::new(&other, LOCK);
     timeout(PATIENCE, quick_lock.lock()).await.expect("the lease of the slow one ends").expect("ours lives");
-    let (quick_owner, quick_fence) = quick_lock.is_owner().zip(quick_lock.revision()).expect("it is held");
+    let quick_owner = quick_lock.fence();
+    let quick_fence = quick_lock.revision().expect("it is held");
     assert!(quick_fence > slow_fence, "each holder has a higher fence");
     assert!(put_as(&quick, quick_owner, balance("quick")).await.expect("the member is up"));
     assert!(printer.print(quick_fence, "quick's page"));

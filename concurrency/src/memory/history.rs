@@ -17,11 +17,7 @@ use oxetcd_api::{
     },
     mvccpb::{Event, KeyValue, event::EventType},
 };
-use std::{
-    cmp::Ordering,
-    collections::{BTreeMap, BTreeSet},
-    ops::Bound,
-};
+use std::{cmp::Ordering, collections::BTreeMap, ops::Bound};
 
 type Keys = BTreeMap<Bytes, KeyValue>;
 type Result<T> = std::result::Result<T, MemoryError>;
@@ -38,7 +34,8 @@ pub(crate) struct History {
     has_changes: bool,
     /// Revisions below this one cannot be read or watched. It is -1 before the first compaction, as in etcd.
     compacted: i64,
-    leases: BTreeSet<LeaseId>,
+    /// The TTL of each lease, in seconds.
+    leases: BTreeMap<LeaseId, i64>,
     last_lease: LeaseId,
 }
 
@@ -50,7 +47,7 @@ impl History {
             revision: 1,
             has_changes: false,
             compacted: -1,
-            leases: BTreeSet::new(),
+            leases: BTreeMap::new(),
             last_lease: 0,
         }
     }
@@ -305,16 +302,20 @@ impl History {
     pub(crate) fn grant(&mut self, ttl_s: i64) -> Result<LeaseId> {
         check::ttl(ttl_s)?;
         self.last_lease += 1;
-        self.leases.insert(self.last_lease);
+        self.leases.insert(self.last_lease, ttl_s);
         Ok(self.last_lease)
     }
 
     pub(crate) fn has_lease(&self, lease: LeaseId) -> bool {
-        self.leases.contains(&lease)
+        self.leases.contains_key(&lease)
+    }
+
+    pub(crate) fn granted_ttl_s(&self, lease: LeaseId) -> Result<i64> {
+        self.leases.get(&lease).copied().ok_or(MemoryError::LeaseNotFound)
     }
 
     pub(crate) fn revoke(&mut self, lease: LeaseId) -> Result<()> {
-        self.leases.take(&lease).ok_or(MemoryError::LeaseNotFound)?;
+        self.leases.remove(&lease).ok_or(MemoryError::LeaseNotFound)?;
         let attached: Vec<_> =
             self.keys.values().filter(|kv| kv.lease == lease).map(|kv| kv.key.clone()).collect();
         for key in attached {

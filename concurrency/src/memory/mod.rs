@@ -3,11 +3,11 @@
 pub(crate) mod check;
 mod history;
 
-use crate::{ErrorKind, Kv, Leases, Renewal};
+use crate::{Error, ErrorKind, Kv, Leases, Renewal, kv::yield_now};
 use futures::{
-    FutureExt, StreamExt,
+    FutureExt, StreamExt, TryFutureExt,
     channel::mpsc,
-    future::{BoxFuture, lazy, ready},
+    future::{BoxFuture, ready},
     stream::{self, BoxStream},
 };
 pub(crate) use history::History;
@@ -22,6 +22,8 @@ use std::{
 
 /// How long a renewal is valid: longer than any test.
 const VALID: Duration = Duration::from_secs(365 * 24 * 3600);
+/// Calls complete at once, but one in so many yields first, so that a loop of calls lets other tasks run.
+const CALLS_PER_YIELD: u64 = 4096;
 
 /// Why [`MemoryKv`] refused a request. Nothing was changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -113,12 +115,13 @@ struct SharedStore {
     history: History,
     /// Streams to wake after a change.
     listeners: Vec<mpsc::Sender<()>>,
+    call_count: u64,
 }
 
 impl MemoryKv {
     /// An empty store. `spawn` runs a future in the background; what it returns is dropped.
     pub fn new<T>(spawn: impl Fn(BoxFuture<'static, ()>) -> T + Send + Sync + 'static) -> Self {
-        let state = SharedStore { history: History::new(), listeners: Vec::new() };
+        let state = SharedStore { history: History::new(), listeners: Vec::new(), call_count: 0 };
         MemoryKv { state: Arc::new(Mutex::new(state)), spawn: Arc::new(move |work| drop(spawn(work))) }
     }
 
@@ -126,18 +129,38 @@ impl MemoryKv {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns a future that applies `change`, and wakes all watches and renewals.
-    fn change<T>(&self, change: impl FnOnce(&mut History) -> T + Send + 'static) -> BoxFuture<'static, T> {
+    /// Returns a future that serves a call with `serve`.
+    fn call<T: 'static>(
+        &self,
+        serve: impl FnOnce(&mut SharedStore) -> T + Send + 'static,
+    ) -> BoxFuture<'static, T> {
         let this = self.clone();
-        lazy(move |_| {
-            let mut state = this.state();
+        async move {
+            let number = {
+                let mut state = this.state();
+                state.call_count += 1;
+                state.call_count
+            };
+            if number.is_multiple_of(CALLS_PER_YIELD) {
+                yield_now().await;
+            }
+            serve(&mut this.state())
+        }
+        .boxed()
+    }
+
+    /// Returns a future that applies `change`, and wakes all watches and renewals.
+    fn change<T: 'static>(
+        &self,
+        change: impl FnOnce(&mut History) -> T + Send + 'static,
+    ) -> BoxFuture<'static, T> {
+        self.call(move |state| {
             // A full channel holds a wake-up already.
             state
                 .listeners
                 .retain_mut(|listener| listener.try_send(()).err().is_none_or(|error| error.is_full()));
             change(&mut state.history)
         })
-        .boxed()
     }
 
     /// Returns a stream that yields at once, and then after changes of the store.
@@ -152,8 +175,7 @@ impl Kv for MemoryKv {
     type Error = MemoryError;
 
     fn range(&self, request: RangeRequest) -> BoxFuture<'static, Result<RangeResponse, MemoryError>> {
-        let this = self.clone();
-        lazy(move |_| this.state().history.range(&request)).boxed()
+        self.call(move |state| state.history.range(&request))
     }
 
     fn txn(&self, request: TxnRequest) -> BoxFuture<'static, Result<TxnResponse, MemoryError>> {
@@ -192,6 +214,11 @@ impl Leases for MemoryKv {
         let mut renewal = Some(Renewal { valid_until: Instant::now() + VALID });
         let alive = self.wake_ups().take_while(move |()| ready(this.state().history.has_lease(lease)));
         alive.filter_map(move |()| ready(renewal.take())).boxed()
+    }
+
+    /// Returns the whole TTL, because the leases of this store do not age.
+    fn time_to_live(&self, lease: LeaseId) -> BoxFuture<'static, Result<i64, Error<MemoryError>>> {
+        self.call(move |state| state.history.granted_ttl_s(lease)).err_into().boxed()
     }
 
     fn revoke(&self, lease: LeaseId) -> BoxFuture<'static, Result<(), MemoryError>> {

@@ -5,7 +5,7 @@
 
 use super::{
     cluster::Cluster,
-    host::{Host, Turn},
+    host::{Host, Precision, Turn, whole_ms},
     world::{ClientId, END_OF_TIME, Event, LATENCY, TEST, TaskId},
 };
 use futures::{FutureExt, future::LocalBoxFuture};
@@ -23,9 +23,27 @@ use std::{
 const MAIN: TaskId = 0;
 /// After so many renewals in which nothing else happens, the world is dormant.
 const MAX_IDLE_RENEWALS: u32 = 100;
-/// A dormant world counts as deadlocked when it has been idle for this long. It is not one at once, because
-/// a client may be waiting for a tokio timer.
-const MAX_DORMANT_TIME: Duration = Duration::from_secs(2 * 3600);
+/// When nothing has happened for this long, tokio's timers are not looked for. tokio's "never" is 30 years.
+const MAX_QUIET_TIME: Duration = Duration::from_secs(365 * 24 * 3600);
+/// A run is stuck if it spends one in so many of its allowed steps in a row without progress.
+const STALL_DIVISOR: u64 = 5;
+
+/// When a run that does not finish is given up.
+#[derive(Clone, Copy)]
+pub(super) struct Patience {
+    pub(super) max_steps: u64,
+    /// A dormant world counts as deadlocked when it has been idle for this long. It is not one at once,
+    /// because a client may be waiting for a tokio timer.
+    pub(super) max_dormant_time: Duration,
+}
+
+/// How a run has ended.
+pub(super) struct Ending {
+    pub(super) outcome: Result<(), RunError>,
+    pub(super) steps: u64,
+    /// Whether a client was woken late because its runtime had looked ahead.
+    pub(super) had_late_wake_up: bool,
+}
 
 /// The tasks that were woken during the current step. A waker may be called while the world is locked, so
 /// this list has its own lock.
@@ -52,11 +70,8 @@ struct Task<'a> {
     waker: Waker,
     /// Whether the world's queue has a turn for this task.
     is_queued: bool,
-    /// Whether it has yet to be polled.
-    is_new: bool,
-    /// Whether it is a task of `Kv::spawn` that no tokio timer has woken. Only its first poll counts as
-    /// activity of its client, or else each renewal of a session would cause a series of checks.
-    is_background: bool,
+    /// Whether it is the test or a client's own future, and not a task of `Kv::spawn`.
+    is_main: bool,
 }
 
 struct Executor<'a> {
@@ -64,6 +79,12 @@ struct Executor<'a> {
     tasks: BTreeMap<TaskId, Task<'a>>,
     task_count: usize,
     hosts: BTreeMap<ClientId, Host>,
+    patience: Patience,
+    precision: Precision,
+    steps: u64,
+    /// The last step that showed progress: a message, or a poll of the test or of a client that it awaits.
+    progress_step: u64,
+    had_late_wake_up: bool,
     idle_renewals: u32,
     woken: Woken,
     /// The client whose code is running, or `None` while the invariants are checked.
@@ -79,19 +100,31 @@ pub(super) enum RunError {
     Deadlock { waits: String },
     #[error(
         "livelock: the test has not finished after {steps} steps (see `Simulation::max_steps`); \
-         still running: {clients:?}"
+         still running: {clients:?}{waits}"
     )]
-    Livelock { steps: u64, clients: Vec<String> },
+    Livelock { steps: u64, clients: Vec<String>, waits: String },
     #[error("the test returned before its clients could run; await them")]
     ClientsNotAwaited,
+}
+
+impl RunError {
+    /// Returns whether the run was given up, which is slow to find out.
+    pub(super) fn is_stuck(&self) -> bool {
+        matches!(self, RunError::Deadlock { .. } | RunError::Livelock { .. })
+    }
 }
 
 /// The location and message of a panic.
 #[derive(Debug)]
 pub(super) struct Panic(String);
 
-/// Runs `test` to its end, or returns why it failed.
-pub(super) fn run(cluster: &Cluster, test: impl Future<Output = ()>, max_steps: u64) -> Result<(), RunError> {
+/// Runs `test` until it ends or fails.
+pub(super) fn run(
+    cluster: &Cluster,
+    test: impl Future<Output = ()>,
+    patience: Patience,
+    precision: Precision,
+) -> Ending {
     let host = Host::new(cluster.kv());
     cluster.world().origin = host.origin.into_std();
     let mut executor = Executor {
@@ -99,12 +132,17 @@ pub(super) fn run(cluster: &Cluster, test: impl Future<Output = ()>, max_steps: 
         tasks: BTreeMap::new(),
         task_count: 0,
         hosts: BTreeMap::from([(TEST, host)]),
+        patience,
+        precision,
+        steps: 0,
+        progress_step: 0,
+        had_late_wake_up: false,
         idle_renewals: 0,
         woken: Woken::default(),
         running: None,
     };
-    executor.adopt(TEST, test.boxed_local(), false);
-    let outcome = catch_panic(|| executor.run(max_steps)).unwrap_or_else(|panic| {
+    executor.adopt(TEST, test.boxed_local(), true);
+    let outcome = catch_panic(|| executor.run()).unwrap_or_else(|panic| {
         let actor = match executor.running {
             None => "an invariant".to_owned(),
             Some(TEST) => "the test".to_owned(),
@@ -114,18 +152,21 @@ pub(super) fn run(cluster: &Cluster, test: impl Future<Output = ()>, max_steps: 
     });
     let shutdown = catch_panic(|| executor.shut_down())
         .map_err(|panic| RunError::Panic { actor: "a destructor".to_owned(), panic });
-    outcome.and(shutdown)
+    Ending {
+        outcome: outcome.and(shutdown),
+        steps: executor.steps,
+        had_late_wake_up: executor.had_late_wake_up,
+    }
 }
 
 impl<'a> Executor<'a> {
-    fn run(&mut self, max_steps: u64) -> Result<(), RunError> {
-        let mut steps = 0;
-        while steps < max_steps {
+    fn run(&mut self) -> Result<(), RunError> {
+        while self.steps < self.patience.max_steps && !self.has_stalled() {
             let polled = self.step()?;
             self.check_invariants();
             if !self.tasks.contains_key(&MAIN) {
                 let has_clients = self.cluster.world().clients.len() > 1;
-                return match steps == 0 && has_clients {
+                return match self.steps == 0 && has_clients {
                     true => Err(RunError::ClientsNotAwaited),
                     false => Ok(()),
                 };
@@ -133,15 +174,25 @@ impl<'a> Executor<'a> {
             self.queue_turns(polled);
             let is_dormant = self.idle_renewals >= MAX_IDLE_RENEWALS;
             self.cluster.world().is_dormant = is_dormant;
-            steps += u64::from(!is_dormant);
+            self.steps += u64::from(!is_dormant);
         }
         let world = self.cluster.world();
         let unfinished =
             world.clients[1..].iter().filter(|client| !client.has_returned && !client.has_crashed);
         Err(RunError::Livelock {
-            steps: max_steps,
+            steps: self.steps,
+            waits: world.describe_waits(),
             clients: unfinished.map(|client| client.name.clone()).collect(),
         })
+    }
+
+    /// Returns whether only timers have kept the run busy for a long time, as when a stuck client has a ticker
+    /// beside it. A sleep that the test is waiting for will end, so it is no stall.
+    fn has_stalled(&mut self) -> bool {
+        if self.cluster.world().awaits_a_sleep() {
+            self.progress_step = self.steps;
+        }
+        self.steps - self.progress_step > self.patience.max_steps / STALL_DIVISOR
     }
 
     /// Handles the next tokio timer or event. Returns the task that it has polled, if any.
@@ -158,7 +209,7 @@ impl<'a> Executor<'a> {
             self.idle_renewals = 0;
             return Ok(None);
         }
-        let is_stuck = world.is_dormant && world.now > world.busy_at + MAX_DORMANT_TIME;
+        let is_stuck = world.is_dormant && world.now > world.busy_at + self.patience.max_dormant_time;
         let event = world.next_event().filter(|_| !is_stuck);
         let event = event.ok_or_else(|| RunError::Deadlock { waits: world.describe_waits() })?;
         if matches!(event, Event::Message(_) | Event::Timer(_)) {
@@ -170,9 +221,18 @@ impl<'a> Executor<'a> {
             Event::Run(client) => Some(client),
             _ => None,
         };
-        if let Some(time) = client.map(|client| world.resume_time(client)).filter(|time| *time > world.now) {
-            world.queue_at(time, event);
-            return Ok(None);
+        if let Some(client) = client {
+            let resume_time = world.resume_time(client);
+            let clock = self.host(client).time;
+            if clock > resume_time {
+                self.had_late_wake_up = true;
+                world.log(client, format!("has a task that runs {:?} late", clock - resume_time));
+            }
+            let time = resume_time.max(clock);
+            if time > world.now {
+                world.queue_at(time, event);
+                return Ok(None);
+            }
         }
         let now = world.now;
         match event {
@@ -182,17 +242,21 @@ impl<'a> Executor<'a> {
                 return Ok(Some(task));
             }
             Event::Run(client) => {
+                world.busy_at = now;
                 drop(world);
+                self.idle_renewals = 0;
                 self.host(client).is_queued = false;
                 self.run_host(client, now);
-                self.host(client).active_at = now;
             }
             Event::Expire(lease) => world.expire(lease),
             Event::Renew(keep_alive) => {
                 world.renew(keep_alive);
                 self.idle_renewals += u32::from(!world.is_dormant && world.is_idle());
             }
-            Event::Message(arrive) => arrive(&mut world),
+            Event::Message(arrive) => {
+                self.progress_step = self.steps;
+                arrive(&mut world);
+            }
             Event::Timer(timer) => _ = timer.send(()),
         }
         Ok(None)
@@ -204,79 +268,117 @@ impl<'a> Executor<'a> {
 
     /// Lets time pass up to `limit`, and returns early with `true` when a tokio timer has fired.
     fn fire_timers(&mut self, limit: Duration) -> bool {
-        loop {
+        let (mut now, busy_at) = {
             let world = self.cluster.world();
-            let now = world.now;
-            let hosts =
-                self.hosts.iter().filter(|(id, host)| world.is_running(**id) && host.may_have_timers(now));
-            // The client that most likely has the next timer runs ahead.
-            let ahead =
-                hosts.clone().max_by_key(|(id, host)| (host.uses_tokio, **id != TEST, host.active_at));
-            let Some((&ahead, host)) = ahead else { return false };
-            let checks =
-                hosts.filter(|(id, _)| **id != ahead).map(|(id, host)| (host.next_check().max(now), *id));
-            let check = checks.min().filter(|(time, _)| *time <= limit);
-            let until = check.map_or(limit, |(time, _)| time).min(host.last_check());
-            let is_behind = host.time < until;
-            drop(world);
-            if is_behind && self.run_host(ahead, until) {
-                return true;
+            (world.now, world.busy_at)
+        };
+        if now >= limit && !self.hosts.values().any(|host| host.needs_turn(now) && host.may_have_timers()) {
+            return false;
+        }
+        let clients = self.clients_with_timers();
+        loop {
+            for &client in &clients {
+                if self.host(client).needs_turn(now) && self.run_host(client, now) {
+                    self.host(client).note_timer(now);
+                    return true;
+                }
             }
-            let Some((time, client)) = check else { return false };
-            self.cluster.world().now = time;
-            if self.run_host(client, time) {
-                return true;
+            let quiet = now - busy_at;
+            if now >= limit || clients.is_empty() || quiet > MAX_QUIET_TIME {
+                return false;
             }
+            now = self.look_ahead(&clients, now, limit.min(self.precision.horizon(now, quiet)));
+            self.cluster.world().now = now;
         }
     }
 
-    /// Gives a client's runtime a turn: see [`Host::run`]. Returns whether a task has run or was woken.
-    fn run_host(&mut self, client: ClientId, limit: Duration) -> bool {
+    /// Returns the clients that may be waiting for a tokio timer, in the order in which they look ahead.
+    ///
+    /// A client is woken late only through the timer of a client behind it in this order. So those that expect
+    /// a timer come first, and those that others are likely to wake come last: the watchers, and the test.
+    fn clients_with_timers(&self) -> Vec<ClientId> {
+        let world = self.cluster.world();
+        let hosts = self.hosts.iter().filter(|(id, host)| host.may_have_timers() && world.is_running(**id));
+        let mut clients: Vec<_> = hosts.map(|(id, _)| *id).collect();
+        clients.sort_by_key(|id| match self.hosts[id].expected_timer_at {
+            _ if *id == TEST => (3, Duration::ZERO),
+            expected if expected > world.now => (0, expected),
+            _ if world.has_idle_watch(*id) => (2, Duration::ZERO),
+            _ => (1, Duration::ZERO),
+        });
+        clients
+    }
+
+    /// Returns a time after `now`, and at most `limit`, before which none of `clients` has a timer.
+    fn look_ahead(&mut self, clients: &[ClientId], now: Duration, mut limit: Duration) -> Duration {
+        for client in clients {
+            // A runtime that is ahead already may have fired a timer where it stopped.
+            let host = &self.hosts[client];
+            for time in [host.time, whole_ms(host.expected_timer_at)] {
+                if time > now {
+                    limit = limit.min(time);
+                }
+            }
+        }
+        if limit <= whole_ms(now) + Duration::from_millis(1) {
+            return limit;
+        }
+        limit = whole_ms(limit);
+        for client in clients {
+            let Some(host) = self.hosts.get_mut(client).filter(|host| host.time <= now) else { continue };
+            host.look_ahead(limit);
+            host.due_tasks.append(&mut lock(&self.woken));
+            limit = host.time;
+        }
+        limit
+    }
+
+    /// Gives a client's runtime a turn. Returns whether a task has run or was woken.
+    fn run_host(&mut self, client: ClientId, now: Duration) -> bool {
         self.running = Some(client);
-        let woken = self.woken.clone();
+        let due_tasks = mem::take(&mut self.host(client).due_tasks);
+        lock(&self.woken).extend(due_tasks);
         LAST_PANIC.take();
-        let turn = self.host(client).run(limit, || !lock(&woken).is_empty());
+        let turn = self.host(client).run(now);
         if LAST_PANIC.with_borrow(Option::is_some) {
             // tokio has caught the panic of a task.
             panic::resume_unwind(Box::new(()));
         }
-        if turn == Turn::Idle && lock(&woken).is_empty() {
+        if turn == Turn::Idle && lock(&self.woken).is_empty() {
             return false;
         }
-        for id in lock(&woken).iter() {
-            self.tasks.entry(*id).and_modify(|task| task.is_background = false);
-        }
         let mut world = self.cluster.world();
-        world.busy_at = world.now;
+        world.busy_at = now;
         self.idle_renewals = 0;
-        let host = self.host(client);
-        host.uses_tokio = true;
-        host.active_at = world.now;
-        if turn == Turn::Interrupted && !mem::replace(&mut host.is_queued, true) {
-            world.wake(client, Event::Run(client), LATENCY);
+        if let Turn::Interrupted(delay) = turn
+            && !mem::replace(&mut self.host(client).is_queued, true)
+        {
+            world.wake(client, Event::Run(client), delay);
         }
         true
     }
 
-    fn adopt(&mut self, client: ClientId, future: LocalBoxFuture<'a, ()>, is_background: bool) {
+    fn adopt(&mut self, client: ClientId, future: LocalBoxFuture<'a, ()>, is_main: bool) {
         let task = self.task_count;
         self.task_count += 1;
         self.host(client).polled_tasks += 1;
         let waker = Waker::from(Arc::new(TaskWaker { task, woken: self.woken.clone() }));
-        self.tasks.insert(task, Task { client, future, waker, is_queued: true, is_new: true, is_background });
+        self.tasks.insert(task, Task { client, future, waker, is_queued: true, is_main });
         self.cluster.world().wake(client, Event::Poll(task), Duration::ZERO);
     }
 
     fn poll(&mut self, id: TaskId, now: Duration) {
         let Some(client) = self.tasks.get(&id).map(|task| task.client) else { return };
-        if self.host(client).time < now && self.run_host(client, now) {
+        let host = self.host(client);
+        if !host.is_queued && host.needs_turn(now) && self.run_host(client, now) {
             // A timer was due, and its task may have paused or crashed the client.
             return self.cluster.world().queue_at(now, Event::Poll(id));
         }
         let (Some(task), Some(host)) = (self.tasks.get_mut(&id), self.hosts.get_mut(&client)) else { return };
+        host.set_clock(now);
         task.is_queued = false;
-        if mem::take(&mut task.is_new) || !task.is_background {
-            host.active_at = now;
+        if task.is_main && self.cluster.world().clients[client].is_awaited {
+            self.progress_step = self.steps;
         }
         self.running = Some(client);
         let _context = host.handle.enter();
@@ -329,11 +431,11 @@ impl<'a> Executor<'a> {
         self.hosts.extend(mem::take(&mut self.cluster.local.borrow_mut().hosts));
         let clients = mem::take(&mut self.cluster.local.borrow_mut().spawned);
         for (client, future) in clients {
-            self.adopt(client, future, false);
+            self.adopt(client, future, true);
         }
         let background = mem::take(&mut self.cluster.world().spawned);
         for (client, future) in background {
-            self.adopt(client, future, true);
+            self.adopt(client, future, false);
         }
         self.task_count > count
     }

@@ -3,13 +3,19 @@
 //! Each client has a runtime of its own, because tokio can stop or drop only all tasks of a runtime together.
 //!
 //! tokio does not tell when its next timer is due. A paused runtime can only move its clock forward until a
-//! timer fires, and the clock cannot go back. So one client at a time may *run ahead* to its next timer, which
-//! is then exact. It stops at the next event of the world, or at the next *check* of another client. A check
-//! moves that client's clock to the current time, and fires the timers that are due. The gaps between checks
-//! grow with the time for which a client has been idle, so waiting for an hour takes less than a hundred
-//! checks. A timer may therefore fire late, as real timers do, but never early.
+//! timer fires, and the clock cannot go back. So before time passes, the runtimes *look ahead* one after
+//! another. Each moves its clock to its next timer, but no further than those before it, and runs no task.
+//! The world then moves to the earliest of these times, so every timer fires on time.
+//!
+//! A runtime that has looked ahead may be past the timer that a later runtime finds. If that timer's task then
+//! wakes the first client, that client runs only when the world has caught up with its clock, as if the
+//! message had been slow. [`Precision`] limits this delay. It is rare, because the runtime that most likely
+//! has the next timer looks ahead first.
 
-use super::kv::SimKv;
+use super::{
+    kv::SimKv,
+    world::{LATENCY, TaskId},
+};
 use futures::{FutureExt, future::poll_fn};
 use std::{
     cell::Cell,
@@ -23,21 +29,52 @@ use tokio::{
     time::{self, Instant},
 };
 
-/// A client that has been idle for this long is not checked again. tokio's "never" is 30 years.
-const MAX_IDLE_TIME: Duration = Duration::from_secs(365 * 24 * 3600);
 /// How often each task may run at one instant. Then time must pass, or a loop of yields would never end.
 const MAX_ROUNDS: usize = 16;
+/// A runtime may always look this far ahead, because the messages of a healthy cluster may be this late.
+const MIN_LOOKAHEAD_MS: u64 = 200;
+/// The number of slots in each level of tokio's timer wheel.
+const WHEEL_SLOTS: u64 = 64;
 
-thread_local! {
-    /// The future that runs ahead, and the time at which it began to wait for its runtime's clock to move.
-    static RUNNING_AHEAD: Cell<Option<(Instant, Waker)>> = const { Cell::new(None) };
+/// How far a runtime may look ahead. The distance grows with the time for which nothing has happened, so the
+/// cost of a wait is only logarithmic in its duration.
+#[derive(Clone, Copy)]
+pub(super) enum Precision {
+    /// Twice the quiet time. A search uses this, and repeats a failed run if a client was woken late in it.
+    Coarse,
+    /// A thousandth of the quiet time.
+    Fine,
 }
 
-/// Wakes the future that runs ahead, if the clock has moved. Any other wake-up would keep it from moving.
+impl Precision {
+    /// Returns the latest time to which a runtime may look ahead, when nothing has happened for `quiet`.
+    pub(super) fn horizon(self, now: Duration, quiet: Duration) -> Duration {
+        let distance = match self {
+            Precision::Coarse => quiet * 2,
+            Precision::Fine => quiet / 1000,
+        };
+        let distance_ms = (distance.as_millis() as u64).max(MIN_LOOKAHEAD_MS);
+        // tokio's clock also stops where a slot of its wheel begins, so a horizon there saves stops.
+        let slot_ms = WHEEL_SLOTS.pow(distance_ms.ilog(WHEEL_SLOTS));
+        Duration::from_millis((now.as_millis() as u64 + distance_ms) / slot_ms * slot_ms)
+    }
+}
+
+/// Rounds down to a whole millisecond. tokio's timers fire only at such times.
+pub(super) fn whole_ms(time: Duration) -> Duration {
+    Duration::new(time.as_secs(), time.subsec_millis() * 1_000_000)
+}
+
+thread_local! {
+    /// The waker of the future that looks ahead, and the time at which it began.
+    static LOOKING_AHEAD: Cell<Option<(Instant, Waker)>> = const { Cell::new(None) };
+}
+
+/// Wakes the future that looks ahead, if the clock has moved. Any other wake-up would keep it from moving.
 fn report_clock() {
-    match RUNNING_AHEAD.take() {
+    match LOOKING_AHEAD.take() {
         Some((since, waker)) if Instant::now() > since => waker.wake(),
-        waiting => RUNNING_AHEAD.set(waiting),
+        waiting => LOOKING_AHEAD.set(waiting),
     }
 }
 
@@ -46,8 +83,8 @@ fn report_clock() {
 pub(super) enum Turn {
     Idle,
     Ran,
-    /// Tasks may still be ready to run.
-    Interrupted,
+    /// Tasks may still be ready, and need another turn after this delay.
+    Interrupted(Duration),
 }
 
 pub(super) struct Host {
@@ -60,10 +97,16 @@ pub(super) struct Host {
     pub(super) origin: Instant,
     /// The virtual time that the runtime's clock shows.
     pub(super) time: Duration,
-    /// When the client last ran code that may have set a timer.
-    pub(super) active_at: Duration,
-    /// Whether a tokio task has run, or a tokio timer has fired.
-    pub(super) uses_tokio: bool,
+    /// The time up to which the runtime has fired its timers.
+    fired_until: Duration,
+    /// When the tokio tasks last had a turn, in whole milliseconds.
+    turn_at: Duration,
+    /// When a timer last fired.
+    timer_at: Duration,
+    /// When the next timer fires if the client's timers are periodic.
+    pub(super) expected_timer_at: Duration,
+    /// The executor's tasks that a timer has woken while the runtime looked ahead.
+    pub(super) due_tasks: Vec<TaskId>,
     /// Whether the world's queue has a turn for the tokio tasks.
     pub(super) is_queued: bool,
     /// The number of the client's tasks that the executor polls itself.
@@ -83,23 +126,28 @@ impl Host {
             .build()
             .expect("a runtime without I/O needs nothing from the system");
         let handle = runtime.handle().clone();
-        let time = kv.world().now;
-        let _context = handle.enter();
-        let origin = Instant::now();
-        // The clock moves in the first poll.
-        time::advance(time).now_or_never();
-        Host {
+        let origin = {
+            let _context = handle.enter();
+            Instant::now()
+        };
+        let now = kv.world().now;
+        let mut host = Host {
             kv,
             runtime: Some(runtime),
-            handle: handle.clone(),
             metrics: handle.metrics(),
+            handle,
             origin,
-            time,
-            active_at: time,
-            uses_tokio: false,
+            time: Duration::ZERO,
+            fired_until: Duration::ZERO,
+            turn_at: Duration::ZERO,
+            timer_at: now,
+            expected_timer_at: Duration::ZERO,
+            due_tasks: Vec::new(),
             is_queued: false,
             polled_tasks: 0,
-        }
+        };
+        host.set_clock(now);
+        host
     }
 
     pub(super) fn is_up(&self) -> bool {
@@ -116,70 +164,80 @@ impl Host {
         self.is_up() && self.metrics.global_queue_depth() > 0
     }
 
-    /// Returns whether the client may be waiting for a tokio timer.
-    pub(super) fn may_have_timers(&self, now: Duration) -> bool {
-        let has_tasks = self.polled_tasks > 0 || self.metrics.num_alive_tasks() > 0;
-        self.is_up() && !self.is_queued && has_tasks && now < self.last_check()
+    /// Returns whether the client may be waiting for a tokio timer, and has no turn in the world's queue.
+    pub(super) fn may_have_timers(&self) -> bool {
+        self.is_up() && !self.is_queued && (self.polled_tasks > 0 || self.metrics.num_alive_tasks() > 0)
     }
 
-    pub(super) fn last_check(&self) -> Duration {
-        self.active_at + MAX_IDLE_TIME
+    /// Returns whether a timer may have become due since the last turn.
+    pub(super) fn needs_turn(&self, now: Duration) -> bool {
+        self.time <= now && self.turn_at < whole_ms(now)
     }
 
-    /// Returns the time of the next check. The idle times are round numbers, such as 100, 125, 150, 175, 200,
-    /// 250 and so on, so that the usual timers are exact. No timer is late by more than a quarter.
-    pub(super) fn next_check(&self) -> Duration {
-        let idle_ms = self.time.saturating_sub(self.active_at).as_millis() as u64;
-        let unit = 10_u64.pow(idle_ms.max(1).ilog10());
-        let gap_ms = match idle_ms / unit {
-            ..2 => (unit / 4).max(1),
-            2..5 => (unit / 2).max(1),
-            _ => unit,
-        };
-        self.active_at + Duration::from_millis((idle_ms / gap_ms + 1) * gap_ms)
+    /// Notes that a timer has fired.
+    pub(super) fn note_timer(&mut self, now: Duration) {
+        self.expected_timer_at = now + (now - self.timer_at);
+        self.timer_at = now;
     }
 
-    /// Moves the clock to the current time, and runs the tokio tasks that are ready. If there are none, it
-    /// runs ahead, together with the world's clock, until a task has run, `is_woken` holds, or `limit` is
-    /// reached.
-    pub(super) fn run(&mut self, limit: Duration, is_woken: impl Fn() -> bool) -> Turn {
-        let Some(runtime) = &self.runtime else { return Turn::Idle };
-        let now = self.kv.world().now;
-        // tokio would round up to a whole millisecond.
-        let limit = Duration::from_millis(limit.as_millis() as u64);
-        runtime.block_on(async {
-            if self.time < now {
-                time::advance(now - self.time).await;
-                self.time = now;
-            }
+    /// Moves the clock forward to `now`. The timers that become due fire in the next turn.
+    pub(super) fn set_clock(&mut self, now: Duration) {
+        if self.time < now {
+            let _context = self.handle.enter();
+            // The clock moves in the first poll.
+            time::advance(now - self.time).now_or_never();
+            self.time = now;
+        }
+    }
+
+    /// Moves the clock to the next timer and fires it, but runs no task. The clock stops at `limit` at the
+    /// latest, and may stop early without a timer. No task may be ready.
+    pub(super) fn look_ahead(&mut self, limit: Duration) {
+        let Some(runtime) = &self.runtime else { return };
+        let start = self.origin + self.time;
+        let stop = runtime.block_on(async {
             let mut timer = pin!(time::sleep_until(self.origin + limit));
-            loop {
-                let turn = run_tasks(&self.kv).await;
-                if turn != Turn::Idle || is_woken() || self.time >= limit {
-                    return turn;
+            // This future is polled before the tasks that a timer has woken.
+            poll_fn(|context| {
+                let now = Instant::now();
+                if now > start {
+                    return Poll::Ready(now);
                 }
-                // This future is polled before the tasks that a timer has woken.
-                self.time = poll_fn(|context| {
-                    let time = self.origin.elapsed();
-                    if time > self.time {
-                        return Poll::Ready(time);
-                    }
-                    RUNNING_AHEAD.set(Some((self.origin + time, context.waker().clone())));
-                    timer.poll_unpin(context).map(|()| time)
-                })
-                .await;
-                self.kv.world().now = self.time;
+                LOOKING_AHEAD.set(Some((start, context.waker().clone())));
+                timer.poll_unpin(context).map(|()| now)
+            })
+            .await
+        });
+        self.time = stop - self.origin;
+        self.fired_until = self.time;
+    }
+
+    /// Fires the timers that are due at `now`, and runs the tokio tasks that are ready.
+    pub(super) fn run(&mut self, now: Duration) -> Turn {
+        let Some(runtime) = &self.runtime else { return Turn::Idle };
+        let turn = runtime.block_on(async {
+            if self.fired_until < now {
+                time::advance(now - self.time).await;
             }
-        })
+            run_tasks(&self.kv).await
+        });
+        self.time = now;
+        self.fired_until = now;
+        self.turn_at = whole_ms(now);
+        turn
     }
 }
 
-/// Runs the current runtime's tasks until all are waiting, or their client pauses or crashes.
+/// Runs the current runtime's tasks until all are waiting, their client pauses or crashes, or the schedule
+/// defers the remaining tasks. Tasks that are woken from outside meanwhile overtake the deferred tasks.
 ///
 /// Each yield runs one task, in the order of the queue. So no other task was ready if a new, empty task has
 /// finished after one yield.
 async fn run_tasks(kv: &SimKv) -> Turn {
     for round in 0..MAX_ROUNDS {
+        if !kv.world().is_running(kv.client) {
+            break;
+        }
         let marker = tokio::spawn(async {});
         yield_now().await;
         if marker.is_finished() {
@@ -187,10 +245,14 @@ async fn run_tasks(kv: &SimKv) -> Turn {
         }
         while !marker.is_finished() {
             if !kv.world().is_running(kv.client) {
-                return Turn::Interrupted;
+                return Turn::Interrupted(LATENCY);
+            }
+            let deferral = kv.world().defer_tasks(kv.client);
+            if let Some(delay) = deferral {
+                return Turn::Interrupted(delay);
             }
             yield_now().await;
         }
     }
-    Turn::Interrupted
+    Turn::Interrupted(LATENCY)
 }

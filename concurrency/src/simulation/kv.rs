@@ -6,7 +6,7 @@ use super::{
     schedule::Fault,
     world::{ClientId, TEST, Watch, World},
 };
-use crate::{ErrorKind, Kv, Leases, MemoryError, Renewal, memory::check};
+use crate::{Error, ErrorKind, Kv, Leases, MemoryError, Renewal, memory::check};
 use futures::{
     FutureExt, StreamExt, TryFutureExt,
     channel::{mpsc, oneshot},
@@ -27,8 +27,8 @@ use std::{
 };
 
 /// The faults that can happen to any request.
-const ANY_REQUEST: [Fault; 5] =
-    [Fault::SlowMessage, Fault::Pause, Fault::Crash, Fault::Outage, Fault::LeaderChange];
+const ANY_REQUEST: [Fault; 6] =
+    [Fault::SlowMessage, Fault::Pause, Fault::Crash, Fault::Outage, Fault::LeaderChange, Fault::Partition];
 /// The further faults of a write.
 const WRITE: [Fault; 3] = [Fault::LostRequest, Fault::LostResponse, Fault::DelayedWrite];
 
@@ -55,9 +55,9 @@ pub struct SimKv {
 
 impl SimKv {
     /// Makes `fault` happen to the next request, watch event or renewal of this client that can have it,
-    /// whatever the schedule and the settings say. A pause or a loss of renewals lasts a second longer than
-    /// the longest TTL so far. An outage lasts 30 seconds, in which calls and watches fail at once. Any other
-    /// fault lasts a second.
+    /// whatever the schedule and the settings say. A pause, a partition or a loss of renewals lasts a second
+    /// longer than the longest TTL so far. An outage lasts 30 seconds, in which calls and watches fail at once.
+    /// Any other fault lasts a second.
     ///
     /// ```
     /// use oxetcd_api::etcdserverpb::{PutRequest, TxnRequest};
@@ -102,10 +102,30 @@ impl SimKv {
         let kv = self.clone();
         async move {
             let (reply, response) = oneshot::channel();
+            let mut pending = PendingCall { kv: &kv, text: Some(call.text.clone()) };
             kv.world().send(call, reply);
-            receive(response).await
+            let result = receive(response).await;
+            pending.text.take();
+            result
         }
         .boxed()
+    }
+}
+
+/// Adds a line to the trace if a call is dropped after it was sent, for example by a timeout.
+struct PendingCall<'a> {
+    kv: &'a SimKv,
+    /// A description of the request, or `None` once the call has returned.
+    text: Option<String>,
+}
+
+impl Drop for PendingCall<'_> {
+    fn drop(&mut self) {
+        let Some(text) = self.text.take() else { return };
+        let mut world = self.kv.world();
+        if !world.clients[self.kv.client].has_crashed {
+            world.log(self.kv.client, format!("drops its call before it sees the response: {text}"));
+        }
     }
 }
 
@@ -193,7 +213,7 @@ impl Kv for SimKv {
     }
 
     fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
-        let elapsed = self.world().sleep(duration);
+        let elapsed = self.world().sleep(self.client, duration);
         async move {
             if elapsed.await.is_err() {
                 future::pending().await
@@ -215,15 +235,24 @@ impl Leases for SimKv {
         let client = self.client;
         let text = format!("grant a lease of {ttl_s}s");
         self.call(text.clone(), &WRITE, move |world, _| {
-            let (lease, grace) = world.grant(client, ttl_s)?;
+            let (lease, late_expiry) = world.grant(client, ttl_s)?;
             let late =
-                if grace.is_zero() { String::new() } else { format!(", which will expire {grace:?} late") };
+                late_expiry.map_or(String::new(), |late| format!(", which will expire {}", late.lateness()));
             Ok((lease, format!("{text} -> lease {lease}{late}")))
         })
     }
 
     fn keep_alive(&self, lease: LeaseId) -> BoxStream<'static, Renewal> {
         self.world().keep_alive(self.client, lease).boxed()
+    }
+
+    fn time_to_live(&self, lease: LeaseId) -> BoxFuture<'static, Result<i64, Error<SimError>>> {
+        let text = format!("get the time to live of lease {lease}");
+        let call = self.call(text.clone(), &[Fault::LostRequest], move |world, _| {
+            let left_s = world.time_to_live(lease)?;
+            Ok((left_s, format!("{text} -> {left_s}s")))
+        });
+        call.err_into().boxed()
     }
 
     fn revoke(&self, lease: LeaseId) -> BoxFuture<'static, Result<(), SimError>> {

@@ -40,7 +40,7 @@
 //! | `select!`, which picks a branch at random | tokio's `biased;`, `select_biased!`, `future::select` |
 //! | tokio's `watch`, which wakes several receivers in a random order | one receiver, `broadcast`, `Notify` |
 //! | random numbers and ids, the order of a `HashMap` | arguments, a fixed seed, a `BTreeMap` |
-//! | files, sockets, `block_on`, state that outlives a run | a fake that the test creates in each run |
+//! | files, sockets, signals, `block_on`, state that outlives a run | a fake that the test creates in each run |
 
 mod cluster;
 mod describe;
@@ -50,6 +50,7 @@ mod kv;
 mod network;
 mod report;
 mod schedule;
+mod search;
 mod shrink;
 mod world;
 
@@ -60,16 +61,27 @@ pub use report::{Failure, Trace};
 pub use schedule::{Fault, Schedule};
 pub use shrink::Schedules;
 
-use proptest::test_runner::{Config, TestCaseError, TestError, TestRunner};
+use executor::Patience;
+use host::Precision;
+use proptest::test_runner::Config;
 use schedule::Decider;
-use std::{cell::RefCell, panic::Location};
+use std::{panic::Location, time::Duration};
 use world::World;
 
 const DEFAULT_CASES: u32 = 2000;
 const DEFAULT_MAX_STEPS: u64 = 100_000;
-const MAX_SHRINK_RUNS: u32 = 5000;
-/// How often a failure is replayed to see whether its schedule determines it.
-const REPLAYS: usize = 8;
+const MAX_DORMANT_TIME: Duration = Duration::from_secs(2 * 3600);
+
+/// The outcome of one run, and what a search needs to know about that run.
+struct Run {
+    outcome: Result<Trace, Failure>,
+    /// The length of the run, in exchanges with the store.
+    length: u64,
+    steps: u64,
+    /// Whether the run failed as a deadlock or a livelock.
+    is_stuck: bool,
+    had_late_wake_up: bool,
+}
 
 /// The settings of a simulation, and the ways to run a test in it.
 ///
@@ -123,7 +135,7 @@ impl Simulation {
     }
 
     /// Sets the number of steps after which a run fails as a livelock; the default is 100,000. A call takes
-    /// three steps.
+    /// three steps. A run fails after a fifth of this number if nothing but timers has kept it busy.
     pub fn max_steps(mut self, max_steps: u64) -> Self {
         self.max_steps = max_steps;
         self
@@ -184,15 +196,20 @@ impl Simulation {
     /// # Panics
     /// Inside a tokio runtime.
     pub fn run(&self, schedule: &Schedule, test: impl AsyncFnOnce(Cluster)) -> Result<Trace, Failure> {
-        self.run_and_measure(schedule, test).0
+        self.run_once(schedule, test, self.patience(), Precision::Fine).outcome
     }
 
-    /// Also returns the length of the run, in exchanges with the store.
-    fn run_and_measure(
+    fn patience(&self) -> Patience {
+        Patience { max_steps: self.max_steps, max_dormant_time: MAX_DORMANT_TIME }
+    }
+
+    fn run_once(
         &self,
         schedule: &Schedule,
         test: impl AsyncFnOnce(Cluster),
-    ) -> (Result<Trace, Failure>, u64) {
+        patience: Patience,
+        precision: Precision,
+    ) -> Run {
         assert!(
             tokio::runtime::Handle::try_current().is_err(),
             "a simulation starts its own tokio runtimes: use `#[test]`, not `#[tokio::test]`"
@@ -201,44 +218,16 @@ impl Simulation {
         let cluster = Cluster::new(World::new(decider, self.max_txn_ops, self.max_request_bytes));
         // The closure is called inside the future, so that the executor also catches a panic of that call.
         let main_task = async { test(cluster.clone()).await };
-        let outcome = executor::run(&cluster, main_task, self.max_steps);
+        let executor::Ending { outcome, steps, had_late_wake_up } =
+            executor::run(&cluster, main_task, patience, precision);
         let mut world = cluster.world();
         schedule.record(world.decider.take_log(), outcome.is_err());
         let trace = std::mem::take(&mut world.trace);
+        let is_stuck = outcome.as_ref().is_err_and(executor::RunError::is_stuck);
         let outcome = match outcome {
             Ok(()) => Ok(trace),
             Err(error) => Err(Failure { reason: error.to_string(), trace, schedule: schedule.clone() }),
         };
-        (outcome, world.decider.length())
-    }
-
-    fn search(&self, mut config: Config, test: &impl AsyncFn(Cluster)) -> Option<Failure> {
-        // proptest has read its variables into `config`, and they take precedence.
-        if std::env::var_os("PROPTEST_CASES").is_none() {
-            config.cases = self.cases;
-        }
-        if std::env::var_os("PROPTEST_MAX_SHRINK_ITERS").is_none() {
-            config.max_shrink_iters = MAX_SHRINK_RUNS;
-        }
-        let (_, length) = self.run_and_measure(&Schedule::default(), test);
-        let schedules = Schedules { length: length.try_into().unwrap_or(u16::MAX) };
-        let last_failure = RefCell::new(None);
-        let outcome = TestRunner::new(config).run(&schedules, |schedule| {
-            let Err(failure) = self.run(&schedule, test) else { return Ok(()) };
-            last_failure.replace(Some(failure));
-            Err(TestCaseError::fail("the simulation failed"))
-        });
-        let mut failure = match (outcome, last_failure.into_inner()) {
-            (Ok(()), _) => return None,
-            (Err(TestError::Fail(..)), Some(failure)) => failure,
-            (Err(error), _) => panic!("proptest could not run the simulation: {error}"),
-        };
-        let repeats = |_| self.run(&failure.schedule, test).is_err_and(|again| again.trace == failure.trace);
-        if !(0..REPLAYS).all(repeats) {
-            failure.reason += "\n\nThe test is not deterministic: the same schedule gave a different run. A likely \
-                cause is tokio's own randomness, as in `select!` without `biased;`. See \"What simulated code may \
-                not call\" in the documentation of `oxetcd_concurrency::simulation`.";
-        }
-        Some(failure)
+        Run { outcome, length: world.decider.length(), steps, is_stuck, had_late_wake_up }
     }
 }

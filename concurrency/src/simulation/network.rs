@@ -69,6 +69,37 @@ impl World {
         self.notify_watches();
     }
 
+    /// Returns when the client's partition ends, if the client is cut off.
+    pub(super) fn partition_end(&self, client: ClientId) -> Option<Duration> {
+        Some(self.clients[client].cut_off_until).filter(|until| *until > self.now)
+    }
+
+    /// Cuts one client off. Unlike an outage, this extends no lease, and the other clients go on.
+    pub(super) fn cut_off(&mut self, client: ClientId, disturbance: Disturbance) {
+        let duration = disturbance.duration();
+        self.log(client, format!("is CUT OFF for {duration:?}"));
+        let until = self.now + duration;
+        self.clients[client].cut_off_until = until;
+        self.deliver_at(until, move |world| {
+            world.log(client, "reaches the cluster again".to_owned());
+            world.notify_watches();
+        });
+    }
+
+    /// Delivers the store's response at `time`, or when a partition of its client has ended.
+    fn respond_at<T: Send + 'static>(
+        &mut self,
+        time: Duration,
+        client: ClientId,
+        reply: Reply<T>,
+        result: Result<T, SimError>,
+    ) {
+        self.deliver_at(time, move |world| match world.partition_end(client) {
+            Some(until) => world.respond_at(until, client, reply, result),
+            None => drop(reply.send(result)),
+        });
+    }
+
     fn deliver_at(&mut self, time: Duration, arrive: impl FnOnce(&mut World) + Send + 'static) {
         self.queue_at(time, Event::Message(Box::new(arrive)));
     }
@@ -124,7 +155,7 @@ impl World {
         });
     }
 
-    /// Applies the current outage, or the schedule's fault, to a client's request.
+    /// Applies the current partition or outage, or the schedule's fault, to a client's request.
     fn transmit<T, F>(&mut self, call: Call<F>, reply: Reply<T>)
     where
         T: Send + 'static,
@@ -133,6 +164,10 @@ impl World {
         let client = call.client;
         if self.clients[client].has_crashed {
             return;
+        }
+        if let Some(until) = self.partition_end(client) {
+            self.log(client, format!("sends a request that waits for the network: {}", call.text));
+            return self.arrive_at(until.max(self.resume_time(client)), false, call, reply);
         }
         if let Some(outage) = self.outage_for(client) {
             let delay = match outage.symptom {
@@ -172,6 +207,10 @@ impl World {
                 self.begin_outage(disturbance);
                 self.transmit(call, reply);
             }
+            Some(Fault::Partition) => {
+                self.cut_off(client, disturbance);
+                self.transmit(call, reply);
+            }
             Some(Fault::LostRequest) => {
                 self.log(
                     client,
@@ -207,7 +246,7 @@ impl World {
             }
             // What remains is a delay of the request, with or without a compaction before it arrives.
             fault => {
-                self.log(client, format!("sends a request that takes {duration:?} to arrive: {text}"));
+                self.log(client, format!("sends a request that arrives {}: {text}", disturbance.lateness()));
                 let compacts = fault == Some(Fault::Compaction);
                 self.arrive_at(self.resume_time(client) + duration, compacts, call, reply);
             }
@@ -238,15 +277,22 @@ impl World {
             text += ", from a MEMBER THAT LAGS";
         }
         let mut delay = LATENCY;
-        if !reply.is_canceled()
-            && let Some(disturbance) = self.decide(client, Site::Response, &[Fault::SlowMessage])
-        {
-            delay += disturbance.duration();
-            text += &format!("; the response is {:?} late", disturbance.duration());
+        let can_respond = !reply.is_canceled() && self.partition_end(client).is_none();
+        let faults = [Fault::SlowMessage, Fault::Partition];
+        let disturbance = if can_respond { self.decide(client, Site::Response, &faults) } else { None };
+        match disturbance {
+            Some(cut @ Disturbance { fault: Some(Fault::Partition), .. }) => {
+                self.log(client, format!("{text}; the response waits for the network"));
+                self.cut_off(client, cut);
+            }
+            Some(late) => {
+                delay += late.duration();
+                self.log(client, format!("{text}; the response is {}", late.lateness()));
+            }
+            None => self.log(client, text),
         }
-        self.log(client, text);
         self.notify_watches();
-        self.reply_after(delay, reply, result);
+        self.respond_at(self.now + delay, client, reply, result);
     }
 
     fn compact_all(&mut self) {
@@ -261,6 +307,10 @@ impl World {
     pub(super) fn notify_watches(&mut self) {
         for mut watch in std::mem::take(&mut self.idle_watches) {
             if watch.responses.is_closed() {
+                continue;
+            }
+            if self.partition_end(watch.client).is_some() {
+                self.idle_watches.push(watch);
                 continue;
             }
             if let Some(outage) = self.outage_for(watch.client) {
@@ -281,11 +331,16 @@ impl World {
             } else if watch.client == TEST {
                 self.deliver_events(watch, None);
             } else {
-                let faults = [Fault::SlowMessage, Fault::Compaction, Fault::Outage];
+                let faults = [Fault::SlowMessage, Fault::Compaction, Fault::Outage, Fault::Partition];
                 let disturbance = self.decide(watch.client, Site::WatchEvent, &faults);
                 if let Some(outage @ Disturbance { fault: Some(Fault::Outage), .. }) = disturbance {
                     self.idle_watches.push(watch);
                     self.begin_outage(outage);
+                    continue;
+                }
+                if let Some(cut @ Disturbance { fault: Some(Fault::Partition), .. }) = disturbance {
+                    self.cut_off(watch.client, cut);
+                    self.idle_watches.push(watch);
                     continue;
                 }
                 let time = self.now + LATENCY + disturbance.map_or(Duration::ZERO, Disturbance::duration);
@@ -300,12 +355,15 @@ impl World {
         if watch.responses.is_closed() {
             return;
         }
+        if self.partition_end(watch.client).is_some() {
+            return self.idle_watches.push(watch);
+        }
         if disturbance.is_some_and(|disturbance| disturbance.fault == Some(Fault::Compaction)) {
             self.compact_all();
         }
         if let Some(response) = self.history.advance(&mut watch.request) {
             let keys = describe::keys(&watch.request.key, &watch.request.range_end);
-            let late = disturbance.map_or(String::new(), |late| format!(", {:?} late,", late.duration()));
+            let late = disturbance.map_or(String::new(), |late| format!(", {},", late.lateness()));
             let is_canceled = response.canceled;
             let news = match is_canceled {
                 true => {

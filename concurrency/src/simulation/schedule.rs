@@ -48,10 +48,14 @@ pub enum Fault {
     Outage,
     /// Calls and renewals wait for an election of a second or two, and each lease gets its full TTL again.
     LeaderChange,
+    /// One client is cut off from the cluster, often for much longer than its leases last. Its calls hang, its
+    /// watches fall silent, and its leases expire, while it and all other clients keep running. Afterwards its
+    /// requests arrive, and its watches catch up.
+    Partition,
 }
 
 impl Fault {
-    pub(super) const ALL: [Fault; 11] = [
+    pub(super) const ALL: [Fault; 12] = [
         Fault::LostRequest,
         Fault::LostResponse,
         Fault::DelayedWrite,
@@ -63,6 +67,7 @@ impl Fault {
         Fault::Compaction,
         Fault::Outage,
         Fault::LeaderChange,
+        Fault::Partition,
     ];
 }
 
@@ -92,6 +97,8 @@ pub(super) enum Site {
     Grant,
     /// A lease is about to expire.
     Expiry,
+    /// A tokio task has run, and others may be ready.
+    TaskSwitch,
 }
 
 impl Site {
@@ -136,6 +143,12 @@ pub(super) struct Disturbance {
 impl Disturbance {
     pub(super) fn duration(self) -> Duration {
         Duration::from_millis(self.duration_ms)
+    }
+
+    /// Describes a delay for a trace, which has faults in capitals.
+    pub(super) fn lateness(self) -> String {
+        let mark = if self.fault == Some(Fault::SlowMessage) { " (SLOW)" } else { "" };
+        format!("{:?} late{mark}", self.duration())
     }
 }
 
@@ -305,6 +318,9 @@ impl Profile {
                 Fault::DelayedWrite if longest_ttl_ms > 0 && random.one_in(2) => beyond_ttl_ms,
                 Fault::SlowMessage => random.pick(&DURATIONS_MS[MESSAGE_DELAYS as usize..]),
                 Fault::Outage => random.pick(&OUTAGES_MS),
+                Fault::Partition if random.one_in(4) => random.pick(&DURATIONS_MS),
+                // A successor must have the time to take over, and to work beside the client that is cut off.
+                Fault::Partition => longest_ttl_ms + random.pick(&OUTAGES_MS),
                 Fault::LeaderChange => random.pick(&[1000, 2000]),
                 _ => random.pick(&DURATIONS_MS),
             };
@@ -313,7 +329,7 @@ impl Profile {
         }
         let delays = match point.site {
             Site::Renewal | Site::Expiry => return None,
-            Site::WakeUp => self.delays.min(TASK_DELAYS),
+            Site::WakeUp | Site::TaskSwitch => self.delays.min(TASK_DELAYS),
             _ => self.delays,
         };
         let duration_ms = random.pick(&DURATIONS_MS[..delays as usize]);
@@ -374,7 +390,7 @@ impl Decider {
         {
             let fault = injected.remove(at);
             let duration_ms = match fault {
-                Some(Fault::Pause | Fault::LostRenewals) => 1000 + self.longest_ttl_ms,
+                Some(Fault::Pause | Fault::LostRenewals | Fault::Partition) => 1000 + self.longest_ttl_ms,
                 Some(Fault::Outage) => 30_000,
                 _ => 1000,
             };

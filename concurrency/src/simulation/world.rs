@@ -6,6 +6,7 @@
 
 use super::{
     describe,
+    host::whole_ms,
     kv::SimError,
     network::Outage,
     report::Trace,
@@ -61,10 +62,16 @@ impl Event {
 pub(super) struct Client {
     pub(super) name: String,
     pub(super) paused_until: Duration,
+    /// Until when no message passes between the client and the store.
+    pub(super) cut_off_until: Duration,
+    /// When the latest of the client's tasks that the schedule has delayed runs.
+    pub(super) delayed_until: Option<Duration>,
+    /// When the longest of the client's calls of `Kv::sleep` ends.
+    pub(super) sleeps_until: Duration,
     pub(super) has_crashed: bool,
     /// Whether the function that the client was spawned with has returned.
     pub(super) has_returned: bool,
-    /// Whether the client's handle has been polled.
+    /// Whether the client's handle has been polled, or the client is the test.
     pub(super) is_awaited: bool,
     /// When the last of the client's watches without a start revision reaches the store.
     pub(super) watches_start: Option<Duration>,
@@ -144,7 +151,7 @@ impl World {
             history: History::new(),
             leases: BTreeMap::new(),
             idle_watches: Vec::new(),
-            clients: vec![Client { name: "test".to_owned(), ..Client::default() }],
+            clients: vec![Client { name: "test".to_owned(), is_awaited: true, ..Client::default() }],
             spawned: Vec::new(),
             settling: Vec::new(),
             decider,
@@ -183,10 +190,24 @@ impl World {
         self.queue.pop_first().map(|(_, event)| event)
     }
 
-    pub(super) fn sleep(&mut self, duration: Duration) -> oneshot::Receiver<()> {
+    pub(super) fn sleep(&mut self, client: ClientId, duration: Duration) -> oneshot::Receiver<()> {
         let (timer, elapsed) = oneshot::channel();
-        self.queue_at(self.now.saturating_add(duration), Event::Timer(timer));
+        let end = self.now.saturating_add(duration);
+        if end <= END_OF_TIME {
+            self.clients[client].sleeps_until = self.clients[client].sleeps_until.max(end);
+        }
+        self.queue_at(end, Event::Timer(timer));
         elapsed
+    }
+
+    /// Returns whether the test may be waiting for `settle`, or for a sleep of its own or of a client.
+    pub(super) fn awaits_a_sleep(&self) -> bool {
+        !self.settling.is_empty()
+            || self.clients.iter().any(|client| client.is_awaited && client.sleeps_until >= self.now)
+    }
+
+    pub(super) fn has_idle_watch(&self, client: ClientId) -> bool {
+        self.idle_watches.iter().any(|watch| watch.client == client && !watch.responses.is_closed())
     }
 
     /// Returns the earliest time at which the client runs: now, or the end of its pause.
@@ -223,25 +244,49 @@ impl World {
                     self.clients[client].paused_until = self.now + duration;
                     self.log(client, format!("PAUSES for {duration:?}"));
                 }
-                None => {
-                    delay += duration;
-                    self.log(client, format!("has a task that runs {duration:?} late"));
-                }
+                None => delay += self.delay_task(client, duration).unwrap_or_default(),
             }
         }
         self.queue_at(self.resume_time(client) + delay, turn);
     }
 
-    pub(super) fn grant(&mut self, owner: ClientId, ttl_s: i64) -> Result<(LeaseId, Duration), MemoryError> {
+    /// Asks the schedule whether the client's remaining tokio tasks run later, and returns their delay.
+    pub(super) fn defer_tasks(&mut self, client: ClientId) -> Option<Duration> {
+        let disturbance = self.decide(client, Site::TaskSwitch, &[])?;
+        self.delay_task(client, disturbance.duration())
+    }
+
+    /// Returns `delay`, unless another delay of this client has not passed yet. Delays that followed each other
+    /// would add up, and make a timer later than the documentation promises.
+    fn delay_task(&mut self, client: ClientId, delay: Duration) -> Option<Duration> {
+        if self.clients[client].delayed_until.is_some_and(|until| until >= self.now) {
+            return None;
+        }
+        self.clients[client].delayed_until = Some(self.resume_time(client) + delay);
+        self.log(client, format!("has a task that runs {delay:?} late"));
+        Some(delay)
+    }
+
+    pub(super) fn grant(
+        &mut self,
+        owner: ClientId,
+        ttl_s: i64,
+    ) -> Result<(LeaseId, Option<Disturbance>), MemoryError> {
         let id = self.history.grant(ttl_s)?;
         self.decider.note_ttl(ttl_s.unsigned_abs());
-        let grace = self.decide(owner, Site::Grant, &[Fault::SlowMessage]);
-        let grace = grace.map_or(Duration::ZERO, Disturbance::duration);
+        let late_expiry = self.decide(owner, Site::Grant, &[Fault::SlowMessage]);
+        let grace = late_expiry.map_or(Duration::ZERO, Disturbance::duration);
         let lease =
             Lease { owner, ttl: Duration::from_secs(ttl_s.unsigned_abs()), grace, renewed_at: self.now };
         self.queue_at(lease.deadline(), Event::Expire(id));
         self.leases.insert(id, lease);
-        Ok((id, grace))
+        Ok((id, late_expiry))
+    }
+
+    /// Returns the whole seconds that are left of a lease's TTL.
+    pub(super) fn time_to_live(&self, id: LeaseId) -> Result<i64, MemoryError> {
+        let lease = self.leases.get(&id).ok_or(MemoryError::LeaseNotFound)?;
+        Ok(lease.ttl.saturating_sub(self.now.saturating_sub(lease.renewed_at)).as_secs().cast_signed())
     }
 
     /// Ends a lease, and returns a description of the keys that were deleted with it.
@@ -310,21 +355,24 @@ impl World {
             return;
         }
         let mut retry_at = None;
-        if valid_until.is_some() && self.outage_for(client).is_none() {
+        if valid_until.is_some() && self.outage_for(client).is_none() && self.partition_end(client).is_none()
+        {
             match self.decide(
                 client,
                 Site::Renewal,
-                &[Fault::LostRenewals, Fault::Outage, Fault::LeaderChange],
+                &[Fault::LostRenewals, Fault::Partition, Fault::Outage, Fault::LeaderChange],
             ) {
                 Some(loss @ Disturbance { fault: Some(Fault::LostRenewals), .. }) => {
                     self.log(client, format!("CANNOT RENEW lease {id} for {:?}", loss.duration()));
                     retry_at = Some(self.now + loss.duration());
                 }
+                Some(cut @ Disturbance { fault: Some(Fault::Partition), .. }) => self.cut_off(client, cut),
                 Some(outage) => self.begin_outage(outage),
                 None => {}
             }
         }
-        if let Some(time) = retry_at.or(self.outage_for(client).map(|outage| outage.until)) {
+        let outage_end = self.outage_for(client).map(|outage| outage.until);
+        if let Some(time) = retry_at.or(outage_end).or(self.partition_end(client)) {
             return self.queue_at(time.min(valid_until.unwrap_or(time)), Event::Renew(keep_alive));
         }
         let Some(lease) = self.leases.get_mut(&id) else {
@@ -337,7 +385,7 @@ impl World {
             .unbounded_send(Renewal { valid_until: self.instant() + ttl.min(END_OF_TIME) });
         keep_alive.valid_until = Some(self.now + ttl);
         keep_alive.is_routine = true;
-        self.queue_at(self.now + ttl / 3, Event::Renew(keep_alive));
+        self.queue_at(self.now + whole_ms(ttl / 3), Event::Renew(keep_alive));
     }
 
     /// Returns whether nothing more will happen by itself, except that leases are renewed, and that
@@ -404,7 +452,8 @@ impl World {
                 self.idle_watches.iter().filter(|watch| watch.client == id && !watch.responses.is_closed());
             let mut waits: Vec<_> = watches.map(|watch| self.describe_watch(&watch.request)).collect();
             if id == TEST {
-                let awaited = self.clients.iter().filter(|other| other.is_awaited && is_unfinished(other));
+                let awaited =
+                    self.clients[1..].iter().filter(|other| other.is_awaited && is_unfinished(other));
                 waits.extend(awaited.map(|other| other.name.clone()));
             }
             has_unknown_wait |= waits.is_empty();

@@ -114,19 +114,21 @@ proptest! {
 /// `Session` must measure its lease on the store's clock, which is the only one that a pause advances.
 #[test]
 fn a_lock_is_not_reported_as_held_after_its_lease_has_expired() {
-    Simulation::new().only([Fault::Pause, Fault::LostRenewals]).cases(300).check(async |cluster| {
-        let store = cluster.clone();
-        let holder = cluster.spawn("holder", async move |kv| {
-            let mut mutex = Mutex::new(&Session::new(kv.clone(), 3).await?, "lock");
-            mutex.lock().await?;
-            for _ in 0..5 {
-                kv.sleep(ms(900)).await;
-                assert!(!mutex.is_held() || keys(&store).len() == 1);
-            }
-            Ok::<_, Error<SimError>>(())
-        });
-        holder.await;
-    });
+    Simulation::new().only([Fault::Pause, Fault::LostRenewals, Fault::Partition]).cases(300).check(
+        async |cluster| {
+            let store = cluster.clone();
+            let holder = cluster.spawn("holder", async move |kv| {
+                let mut mutex = Mutex::new(&Session::new(kv.clone(), 3).await?, "lock");
+                mutex.lock().await?;
+                for _ in 0..5 {
+                    kv.sleep(ms(900)).await;
+                    assert!(!mutex.is_held() || keys(&store).len() == 1);
+                }
+                Ok::<_, Error<SimError>>(())
+            });
+            holder.await;
+        },
+    );
 }
 
 #[test]
@@ -218,7 +220,26 @@ fn lease_expiry_releases_lock() {
         now(cluster.kv().revoke(session.lease()));
         session.done().await;
         assert!(!mutex.is_held() && !session.is_alive());
-        assert!(!holds(mutex.is_owner().unwrap()).await);
+        assert!(!holds(mutex.fence()).await);
+    });
+}
+
+#[test]
+fn the_fence_of_an_election_holds_only_while_its_session_leads() {
+    run(async |cluster, kv| {
+        let holds = async |compare| kv.txn(TxnRequest::when([compare])).await.unwrap().succeeded;
+        let session = Session::new(kv.clone(), 60).await.unwrap();
+        let mut election = Election::new(&session, "e");
+        assert!(!holds(election.fence()).await, "before the campaign");
+        election.campaign("first").await.unwrap();
+        assert!(holds(election.fence()).await);
+        election.resign().await.unwrap();
+        assert!(!holds(election.fence()).await, "after resigning");
+        election.campaign("again").await.unwrap();
+        now(cluster.kv().revoke(session.lease()));
+        assert!(!holds(election.fence()).await, "before the leader knows of its loss");
+        assert_eq!(election.proclaim("still here").await, Err(Error::NotLeader));
+        assert!(!holds(election.fence()).await, "after the leader has learned of its loss");
     });
 }
 

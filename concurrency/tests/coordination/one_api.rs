@@ -3,11 +3,11 @@
 use crate::support::{ms, now, put, run, txn};
 use futures::{FutureExt, StreamExt};
 use oxetcd_api::{
-    etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest, WatchCreateRequest},
+    etcdserverpb::{Compare, DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest, WatchCreateRequest},
     mvccpb::KeyValue,
 };
 use oxetcd_concurrency::{
-    ErrorKind, Kv, KvExt, Leases, PrefixCache,
+    Error, ErrorKind, Kv, KvExt, Leases, PrefixCache,
     simulation::{Cluster, Fault, Schedule, SimError, SimKv, Simulation},
 };
 use std::{cell::RefCell, collections::BTreeMap, rc::Rc};
@@ -25,6 +25,101 @@ fn the_common_calls_read_and_write() {
         assert_eq!(Vec::from_iter(kv.list("a/").await.unwrap().iter().map(|kv| kv.lease)), [lease]);
         assert_eq!((kv.delete("a/1").await, kv.delete("a/1").await), (Ok(true), Ok(false)));
         assert_eq!(kv.get("a/1").await, Ok(None));
+    });
+}
+
+#[test]
+fn comparisons_test_order_and_leases() {
+    run(async |_, kv| {
+        let lease = kv.grant(60).await.unwrap();
+        let created = kv.put("a", "").await.unwrap();
+        let modified = kv.put_with_lease("a", "m", lease).await.unwrap();
+        let holds = async |compare| kv.txn(TxnRequest::when([compare])).await.unwrap().succeeded;
+        for (offset, value) in [(-1, "l"), (0, "m"), (1, "n")] {
+            for (less, greater) in [
+                (Compare::value_lt("a", value), Compare::value_gt("a", value)),
+                (Compare::version_lt("a", 2 + offset), Compare::version_gt("a", 2 + offset)),
+                (
+                    Compare::mod_revision_lt("a", modified + offset),
+                    Compare::mod_revision_gt("a", modified + offset),
+                ),
+                (
+                    Compare::create_revision_lt("a", created + offset),
+                    Compare::create_revision_gt("a", created + offset),
+                ),
+            ] {
+                assert_eq!((holds(less).await, holds(greater).await), (offset > 0, offset < 0));
+            }
+            assert_eq!(holds(Compare::lease_eq("a", lease + offset)).await, offset == 0);
+        }
+    });
+}
+
+#[test]
+fn the_time_to_live_counts_down_and_renews_nothing() {
+    run(async |_, kv| {
+        let lease = kv.grant(10).await.unwrap();
+        kv.sleep(ms(3500)).await;
+        assert_eq!(kv.time_to_live(lease).await, Ok(6));
+        kv.sleep(ms(6600)).await;
+        let ended = kv.time_to_live(lease).await;
+        assert!(
+            matches!(ended, Err(Error::Store(error)) if kv.error_kind(&error) == ErrorKind::LeaseNotFound)
+        );
+    });
+}
+
+#[test]
+fn a_cache_reads_a_range() {
+    run(async |cluster, kv| {
+        for (key, value) in [("a/1", "1"), ("a/2", "2"), ("a/3", "3"), ("b", "outside")] {
+            put(&cluster, key, value);
+        }
+        let mut cache = PrefixCache::new(kv, "a/");
+        cache.next().await.unwrap();
+        let value = |kv: &KeyValue| kv.value.clone();
+        assert_eq!(Vec::from_iter(cache.range("a/1".."a/3").map(value)), ["1", "2"]);
+        assert_eq!(Vec::from_iter(cache.range("a/2"..).rev().map(value)), ["3", "2"]);
+        assert_eq!(Vec::from_iter(cache.range("a/2"..="a/2").map(value)), ["2"]);
+        assert_eq!(cache.range("a/3".."a/1").count(), 0);
+    });
+}
+
+/// The revision may belong to a key outside the prefix, about which the watch says nothing.
+#[test]
+fn a_cache_waits_for_a_revision_and_loses_no_change() {
+    Simulation::new().without(Fault::Crash).cases(300).check(async |cluster| {
+        let store = cluster.clone();
+        let client = cluster.spawn("cache", async move |kv| {
+            let mut cache = PrefixCache::new(kv, "a/");
+            let mut copy = BTreeMap::new();
+            // Each round puts its keys that are absent, and deletes the others.
+            for round in [&["a/1"][..], &["b"], &["a/2", "a/2", "b"], &["a/1", "a/3"], &["a/3", "b"], &["b"]]
+            {
+                let mut revision = 0;
+                for &key in round {
+                    let request = TxnRequest::when([Compare::absent(key)]).and_then(PutRequest::new(key, ""));
+                    revision = now(store.kv().txn(request.or_else(DeleteRangeRequest::key(key)))).revision();
+                }
+                let changes = loop {
+                    let before = cache.revision();
+                    let outcome = timeout(ms(500), cache.wait_for(revision)).await;
+                    assert!(cache.revision() >= before);
+                    if let Ok(Ok(changes)) = outcome {
+                        break changes;
+                    }
+                };
+                for change in changes {
+                    let kv = change.kv.clone().unwrap();
+                    let old =
+                        if change.is_put() { copy.insert(kv.key.clone(), kv) } else { copy.remove(&kv.key) };
+                    assert_eq!(old, change.prev_kv);
+                }
+                assert_eq!(cache.revision(), revision);
+                assert!(cache.iter().eq(&store.get_prefix("a/")) && cache.iter().eq(copy.values()));
+            }
+        });
+        client.await;
     });
 }
 
@@ -51,7 +146,8 @@ fn errors_have_kinds_and_a_members_limits_apply() {
 
 #[test]
 fn a_watch_sees_the_later_writes_of_its_client() {
-    let faults = [Fault::SlowMessage, Fault::LostResponse, Fault::Pause, Fault::LeaderChange];
+    let faults =
+        [Fault::SlowMessage, Fault::LostResponse, Fault::Pause, Fault::LeaderChange, Fault::Partition];
     Simulation::new().only(faults).cases(300).check(async |cluster| {
         let client = cluster.spawn("alice", async |kv| {
             let mut watch = kv.watch(WatchCreateRequest::key("a"));

@@ -146,7 +146,16 @@ async fn count(kv: SimKv, campaigns: bool) -> Result<(Session<SimKv>, u8), Error
 
 #[test]
 fn locks_elections_and_transactions_survive_all_faults() {
-    Simulation::new().cases(500).check(async |cluster| {
+    survive(Simulation::new().cases(500));
+}
+
+#[test]
+fn locks_elections_and_transactions_survive_partitions() {
+    survive(Simulation::new().only([Fault::Partition]).cases(100));
+}
+
+fn survive(simulation: Simulation) {
+    simulation.check(async |cluster| {
         let clients = [false, true].map(|campaigns| cluster.spawn("client", |kv| count(kv, campaigns)));
         // The sessions stay alive.
         let results: Vec<_> = future::join_all(clients).await.into_iter().flatten().flatten().collect();
@@ -174,4 +183,26 @@ fn a_late_cleanup_spares_the_key_of_the_next_owner_of_the_lease() {
             assert_eq!(keys(&cluster).len(), 1, "{fault:?}");
         });
     }
+}
+
+#[test]
+fn a_cleanup_whose_read_outlasts_its_session_spares_the_next_owner_of_the_lease() {
+    let trace = run(async |cluster, kv| {
+        let session = Session::new(kv.clone(), 600).await.unwrap();
+        let mut former = Mutex::new(&session, "lock");
+        kv.inject(Fault::LostRequest);
+        assert!(former.lock().await.is_err());
+        sleep(ms(100)).await;
+        // The second failure starts a cleanup that does not end with the session. Its read takes a second.
+        kv.inject(Fault::LostRequest);
+        kv.inject(Fault::SlowMessage);
+        assert!(former.lock().await.is_err());
+        sleep(ms(100)).await;
+
+        let heir = Session::with_lease(cluster.kv(), session.orphan()).await.unwrap();
+        Mutex::new(&heir, "lock").lock().await.unwrap();
+        cluster.settle().await;
+        assert_eq!(keys(&cluster).len(), 1);
+    });
+    assert!(trace.to_string().contains(r#"(SLOW): get "lock/1""#), "{trace}");
 }

@@ -86,10 +86,10 @@ async fn write_under_lock<K: Leases>(kv: K, bug: Option<Bug>) -> Result<(), Erro
     let session = Session::new(kv.clone(), 10).await?;
     let mut mutex = Mutex::new(&session, "lock");
     mutex.lock().await?;
-    let fence = (bug != Some(Bug::NoFence)).then(|| mutex.fence());
+    let conditions = if bug == Some(Bug::NoFence) { Vec::new() } else { vec![mutex.fence()] };
     let write = PutRequest::new("token", mutex.revision().unwrap().to_string());
     if mutex.is_held() {
-        kv.txn(TxnRequest::when(fence).and_then(write)).await?;
+        kv.txn(TxnRequest::when(conditions).and_then(write)).await?;
     }
     session.close().await
 }

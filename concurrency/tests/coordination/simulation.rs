@@ -7,18 +7,26 @@ use crate::{
 use futures::{FutureExt, StreamExt, executor::LocalPool, future};
 use oxetcd_api::etcdserverpb::{Compare, PutRequest, RangeRequest, TxnRequest, WatchCreateRequest};
 use oxetcd_concurrency::{
-    Error, Kv, Leases, MemoryError, MemoryKv, Mutex, Session, contract,
+    Error, Kv, KvExt, Leases, MemoryError, MemoryKv, Mutex, Session, contract,
     simulation::{Cluster, Fault, Schedule, SimError, SimKv, Simulation},
 };
-use std::{cell::Cell, collections::BTreeSet, process::Command, time::Duration};
+use std::{
+    cell::Cell,
+    collections::BTreeSet,
+    process::Command,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+    time::Duration,
+};
 
-/// Each fault, and what a trace says about it. A slow message differs from a usual delay only by its
-/// duration.
-const FAULTS: [(Fault, &str); 11] = [
+/// Each fault, and what a trace says about it.
+const FAULTS: [(Fault, &str); 12] = [
     (Fault::LostRequest, "REQUEST IS LOST"),
     (Fault::LostResponse, "RESPONSE IS LOST"),
     (Fault::DelayedWrite, "STILL IN FLIGHT"),
-    (Fault::SlowMessage, "the response is 2s late"),
+    (Fault::SlowMessage, "(SLOW)"),
     (Fault::StaleRead, "MEMBER THAT LAGS"),
     (Fault::LostRenewals, "CANNOT RENEW"),
     (Fault::Pause, "PAUSES"),
@@ -26,6 +34,7 @@ const FAULTS: [(Fault, &str); 11] = [
     (Fault::Compaction, "COMPACTS"),
     (Fault::Outage, "OUTAGE"),
     (Fault::LeaderChange, "CHANGES ITS LEADER"),
+    (Fault::Partition, "CUT OFF"),
 ];
 
 /// Takes two locks in the given order, and works for a while.
@@ -234,12 +243,73 @@ fn a_client_that_polls_forever_is_a_livelock_but_lets_the_cluster_settle() {
         simulation.run(&Schedule::default(), async |cluster| _ = cluster.spawn("poller", poll).await);
     let report = waited.unwrap_err().to_string();
     assert!(report.contains("livelock") && report.contains("still running: [\"poller\"]"), "{report}");
-    assert!(report.contains("events are not shown"), "{report}");
+    assert!(report.lines().count() < 15, "{report}");
     let settled = simulation.run(&Schedule::default(), async |cluster| {
         let _poller = cluster.spawn("poller", poll);
         cluster.settle().await;
     });
     settled.unwrap();
+}
+
+#[test]
+fn a_stuck_client_beside_a_ticker_is_reported_after_few_steps() {
+    let ticks = Arc::new(AtomicU64::new(0));
+    let failure = Simulation::new().max_steps(20_000).find_failure(async |cluster| {
+        let ticks = ticks.clone();
+        let client = cluster.spawn("alice", async move |kv| {
+            tokio::spawn(async move {
+                loop {
+                    tokio::time::sleep(ms(1000)).await;
+                    ticks.fetch_add(1, Relaxed);
+                }
+            });
+            if kv.put("a", "").await.is_err() {
+                kv.watch(WatchCreateRequest::key("never")).next().await;
+            }
+        });
+        client.await;
+    });
+    let failure = failure.unwrap();
+    assert!(failure.reason.contains(r#"alice waits for a change of "never""#), "{failure}");
+    assert!(failure.trace.len() <= 4 && !failure.reason.contains("not deterministic"), "{failure}");
+    assert!(ticks.load(Relaxed) < 20_000, "the whole search costs less than one run to the limit");
+}
+
+#[test]
+fn a_trace_folds_repeated_lines_but_no_faults() {
+    let trace = run(async |_, kv| {
+        for beat in 0..50 {
+            if beat % 10 == 9 {
+                kv.inject(Fault::LostResponse);
+            }
+            _ = kv.put("heartbeat", beat.to_string()).await;
+            kv.get("config").await.unwrap();
+        }
+        kv.put("result", "").await.unwrap();
+    });
+    let folded = trace.to_string();
+    assert_eq!(folded.matches("RESPONSE IS LOST").count(), 5, "{folded}");
+    assert!(folded.contains("events repeat earlier lines") && folded.contains("result"), "{folded}");
+    assert!(folded.lines().count() < 30, "{folded}");
+    assert_eq!(format!("{trace:#}").lines().count(), 101);
+}
+
+#[test]
+fn a_long_trace_is_printed_without_its_middle() {
+    let trace = run(async |cluster, _| (1..=300).for_each(|length| cluster.note("x".repeat(length))));
+    assert!(trace.to_string().contains("(100 events are not shown)"));
+}
+
+#[test]
+fn a_trace_shows_a_call_that_its_caller_has_dropped() {
+    let trace = run(async |_, kv| {
+        kv.put("awaited", "").await.unwrap();
+        kv.inject(Fault::SlowMessage);
+        tokio::time::timeout(ms(100), kv.put("impatient", "")).await.unwrap_err();
+    });
+    let trace = trace.to_string();
+    let drops = Vec::from_iter(trace.lines().filter(|line| line.contains("drops its call")));
+    assert!(matches!(drops[..], [line] if line.contains("impatient") && line.contains("0.101s")), "{trace}");
 }
 
 #[test]

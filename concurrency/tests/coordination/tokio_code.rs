@@ -50,21 +50,19 @@ fn the_timers_of_a_single_client_are_exact() {
 }
 
 #[test]
-fn the_timers_of_several_clients_are_never_early_and_at_most_a_quarter_late() {
-    let test = async |cluster: Cluster| {
-        let clients = [7, 331, 1000, 45_678].map(|period_ms| {
-            cluster.spawn(period_ms.to_string(), async move |kv| {
-                for _ in 0..5 {
-                    let start = kv.now();
-                    tokio::spawn(sleep(ms(period_ms))).await.unwrap();
-                    let elapsed = kv.now() - start;
-                    assert!((ms(period_ms)..=ms(period_ms * 5 / 4)).contains(&elapsed), "{elapsed:?}");
-                }
-            })
+fn the_schedule_defers_a_task_that_is_ready() {
+    let failure = Simulation::new().only([]).find_failure(async |cluster| {
+        let client = cluster.spawn("alice", async |kv| {
+            let service = tokio::spawn(async move {
+                let spawned = tokio::spawn(async {});
+                kv.get("config").await.unwrap();
+                assert!(spawned.is_finished(), "the bug: a later task has overtaken an earlier task");
+            });
+            service.await.unwrap();
         });
-        future::join_all(clients).await;
-    };
-    Simulation::new().run(&Schedule::default(), test).unwrap();
+        client.await;
+    });
+    assert!(failure.unwrap().reason.contains("the bug"));
 }
 
 #[test]

@@ -62,7 +62,7 @@ mod client {
 
 mod concurrency {
     use oxetcd_concurrency::{
-        Election, ErrorKind, Isolation, Kv, KvExt, MemoryKv, Mutex, PrefixCache, contract,
+        Election, ErrorKind, Isolation, Kv, KvExt, Leases, MemoryKv, Mutex, PrefixCache, contract,
         simulation::{Schedule, Simulation},
         transact,
     };
@@ -70,6 +70,10 @@ mod concurrency {
     functions!(
         MemoryKv::now,
         MemoryKv::sleep,
+        MemoryKv::time_to_live,
+        Election::<MemoryKv>::fence,
+        PrefixCache::<MemoryKv>::wait_for,
+        |cache: PrefixCache<MemoryKv>| cache.range("a".."b").count(),
         Mutex::<MemoryKv>::fence,
         Mutex::<MemoryKv>::revision,
         Schedule::default,

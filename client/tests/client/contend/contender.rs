@@ -122,7 +122,7 @@ async fn lock(
     let mut mutex = Mutex::new(session, Line::Lock.name());
     while !in_time(timeout(patience(random), mutex.lock()).await, board)? {}
     let (key, fence) = mutex.key().cloned().zip(mutex.revision()).expect("the lock was taken");
-    let owner = mutex.is_owner().expect("the lock was taken");
+    let owner = mutex.fence();
     hold(number, session, board, Line::Lock, owner, key, fence).await?;
     // The release continues after its caller is dropped, and the session takes the next turn.
     in_time(timeout(patience(random), mutex.unlock()).await, board).map(drop)
@@ -158,7 +158,7 @@ async fn lead(
     let mut election = Election::new(session, Line::Election.name());
     while !in_time(timeout(patience(random), election.campaign(format!("client {number}"))).await, board)? {}
     let leader = election.leader_key().expect("the election was won").clone();
-    let owner = election.is_leader().expect("the election was won");
+    let owner = election.fence();
     hold(number, session, board, Line::Election, owner, leader.key, leader.rev).await?;
     in_time(timeout(patience(random), election.proclaim("and goes")).await, board)?;
     in_time(timeout(patience(random), election.resign()).await, board).map(drop)

@@ -61,7 +61,6 @@ async fn lead<K: Leases>(kv: &K, settings: Settings) -> Result<(), Error<K::Erro
     let session = Session::new(kv.clone(), TTL_S).await?;
     let mut mutex = Mutex::new(&session, "leader");
     mutex.lock().await?;
-    let fence = (settings.bug != Some(Bug::NoFence)).then(|| mutex.fence());
     let mut billed = kv.value("billed").await?.map_or(0, |text| parse(&text));
     let (sender, mut orders) = mpsc::channel(16);
     // Dropping the set ends its task.
@@ -75,9 +74,12 @@ async fn lead<K: Leases>(kv: &K, settings: Settings) -> Result<(), Error<K::Erro
             order = orders.recv() => order.expect("the task sends its error before it ends")?,
         };
         billed += 1;
-        let mut bill = TxnRequest::when(fence.clone())
+        let mut bill = TxnRequest::when([mutex.fence()])
             .and_then(DeleteRangeRequest::key(order.key().to_vec()))
             .and_then(PutRequest::new("billed", billed.to_string()));
+        if settings.bug == Some(Bug::NoFence) {
+            bill.compare.clear();
+        }
         let mut invoice = billed.is_multiple_of(settings.batch_orders).then(|| format!("invoices/{billed}"));
         if let Some(key) = invoice.take_if(|_| settings.bug != Some(Bug::SeparateInvoice)) {
             bill = bill.and_then(PutRequest::new(key, ""));

@@ -54,6 +54,7 @@ fn find(batch_orders: u64, bug: Bug) -> Failure {
         Fault::Compaction,
         Fault::Outage,
         Fault::LeaderChange,
+        Fault::Partition,
     ];
     for fault in faults.into_iter().filter(|fault| schedule.contains(&format!("{fault:?}"))) {
         assert!(
