@@ -4,27 +4,27 @@ use crate::{
     Error, Result,
     running::Running,
     shared::Shared,
-    wait::block_on,
-    watch,
+    tasks, watch,
     writer::{Write, check_txn},
 };
 use futures::{
     FutureExt, StreamExt,
-    future::{self, BoxFuture},
+    future::BoxFuture,
     stream::{self, BoxStream},
 };
 use oxetcd_api::{
     LeaseId,
     etcdserverpb::{RangeRequest, RangeResponse, TxnRequest, TxnResponse, WatchCreateRequest, WatchResponse},
 };
-use oxetcd_concurrency::{ErrorKind, Kv, Leases, Renewal};
-use std::{fmt, sync::Arc, thread};
+use oxetcd_concurrency::{self as concurrency, ErrorKind, Kv, Leases, Renewal, internal::yield_now};
+use std::{fmt, sync::Arc};
 
 /// A [`Kv`] with [`Leases`] over a [`Db`](crate::Db), for sessions, locks, elections and STM. Cheap to clone.
 ///
 /// Its futures work on any runtime. They wait for writes, locks and events without blocking; only a range
 /// reads the engine on the polling thread. A write that was polled once may commit even if its future is
-/// dropped, as by a timeout. Each session and each sleep has a thread.
+/// dropped, as by a timeout. Each session, sleep and spawned task has a thread. A spawned task may use tokio's
+/// timers, sockets and tasks, which one further thread serves for the whole process.
 ///
 /// Like a clone of the [`Db`](crate::Db), it keeps the database open until [`Db::close`](crate::Db::close).
 ///
@@ -53,6 +53,17 @@ impl DbKv {
         &self.running.shared
     }
 
+    /// Returns a future that reads on the polling thread. It yields first, because a loop of reads would
+    /// otherwise keep its own timeout and the other tasks of its thread from running.
+    fn read<T: 'static>(&self, read: impl FnOnce(&Shared) -> T + Send + 'static) -> BoxFuture<'static, T> {
+        let kv = self.clone();
+        async move {
+            yield_now().await;
+            read(kv.shared())
+        }
+        .boxed()
+    }
+
     fn write<T: Send + 'static>(
         &self,
         change: impl FnOnce(&mut Write<'_>) -> Result<T> + Send + 'static,
@@ -72,14 +83,13 @@ impl Kv for DbKv {
     type Error = Error;
 
     fn range(&self, request: RangeRequest) -> BoxFuture<'static, Result<RangeResponse>> {
-        let kv = self.clone();
-        async move { kv.shared().committed.range(&request) }.boxed()
+        self.read(move |shared| shared.committed.range(&request))
     }
 
     fn txn(&self, request: TxnRequest) -> BoxFuture<'static, Result<TxnResponse>> {
         match check_txn(&request) {
             Ok(()) => self.write(move |write| write.txn(&request)),
-            Err(error) => future::err(error).boxed(),
+            Err(error) => self.read(|_| Err(error)),
         }
     }
 
@@ -88,7 +98,7 @@ impl Kv for DbKv {
     }
 
     fn spawn(&self, work: BoxFuture<'static, ()>) {
-        thread::spawn(move || block_on(work));
+        tasks::spawn(work);
     }
 
     fn error_kind(&self, error: &Error) -> ErrorKind {
@@ -110,6 +120,10 @@ impl Leases for DbKv {
         let Ok(first) = self.shared().deadlines.renew(lease) else { return stream::empty().boxed() };
         let later = self.shared().deadlines.keep_alive(lease);
         stream::iter([first]).chain(later).take_until(self.shared().committed.stopped()).boxed()
+    }
+
+    fn time_to_live(&self, lease: LeaseId) -> BoxFuture<'static, Result<i64, concurrency::Error<Error>>> {
+        self.read(move |shared| Ok(shared.deadlines.time_to_live(lease)?))
     }
 
     fn revoke(&self, lease: LeaseId) -> BoxFuture<'static, Result<()>> {

@@ -17,6 +17,7 @@ mod retention_thread;
 mod running;
 mod shared;
 mod snapshot;
+mod tasks;
 mod wait;
 mod watch;
 mod writer;

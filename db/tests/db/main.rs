@@ -14,6 +14,7 @@ mod retention;
 mod simulation;
 mod snapshots;
 mod steady_state;
+mod tokio_code;
 mod watches;
 
 use oxetcd_storage::{Engine, Table};
