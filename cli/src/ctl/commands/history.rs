@@ -18,7 +18,7 @@ use crate::{
     time,
     transfer::json_field,
 };
-use jiff::{Span, Timestamp, tz::TimeZone};
+use jiff::{Timestamp, tz::TimeZone};
 use oxetcd_api::{
     etcdserverpb::{RangeRequest, StatusRequest, WatchCreateRequest},
     mvccpb::{Event, KeyValue, event::EventType},
@@ -34,7 +34,8 @@ const LONG_QUIET_TIME: Duration = Duration::from_secs(2);
 static DIFF: Flag = Flag::switch("diff", "show how the values changed");
 static PREFIX: Flag = Flag::switch("prefix", "list the changes of all keys with this prefix");
 static REV: Flag = Flag::int("rev", "begin at this revision");
-static SINCE: Flag = Flag::text("since", "", "begin at this time: 2h, \"2030-01-31 09:14\" or \"10m ago\"");
+static SINCE: Flag =
+    Flag::text("since", "", "begin at this time: 2h, yesterday, \"2030-01-31 09:14\" or \"10m ago\"");
 
 pub(super) static HISTORY: Command = Command {
     usage: "[options] <key>",
@@ -105,16 +106,12 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The time of `--since`, which also takes a duration.
+/// The time of `--since`, which also takes a day or a duration.
 fn since(matches: &Matches) -> Result<Option<Timestamp>, Failure> {
     if matches.is_set(&SINCE) && matches.is_set(&REV) {
         return Err(bad_args("`--since` and `--rev` cannot be set at the same time, choose one"));
     }
-    let text = matches.text(&SINCE);
-    // `09:14:00` would parse as a duration too.
-    let is_duration = !text.contains(':') && !text.ends_with("ago") && text.parse::<Span>().is_ok();
-    let text = if is_duration { format!("{text} ago") } else { text };
-    matches.is_set(&SINCE).then(|| time::parse_flag(&SINCE, &text)).transpose()
+    matches.is_set(&SINCE).then(|| time::parse_start_flag(&SINCE, &matches.text(&SINCE))).transpose()
 }
 
 /// A revision from which a watch misses no change after `time`.
