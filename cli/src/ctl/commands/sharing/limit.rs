@@ -3,6 +3,7 @@
 use super::{
     super::{bad_args, expect_args, failed},
     Reports, show_rows,
+    size::{self, Size, SizeError},
 };
 use crate::{
     args::{Command, Failure, Flag, Invocation},
@@ -86,11 +87,21 @@ fn subject(scope: &str, argument: &[u8]) -> Result<String, Failure> {
 }
 
 fn parse_max(kind: Kind, text: &str) -> Result<u64, Failure> {
-    let (max, expected) = match is_size(kind) {
-        true => (text.parse::<ByteSize>().ok().map(|size| size.as_u64()), "a size such as 200MiB"),
-        false => (text.parse().ok(), "a whole number"),
-    };
-    max.ok_or_else(|| bad_args(format!("--{} must be {expected}, or {NONE}, but is {text:?}", kind.name())))
+    let flag = kind.name();
+    let invalid = |expected| bad_args(format!("--{flag} must be {expected}, or {NONE}, but is {text:?}"));
+    if !is_size(kind) {
+        return text.parse().map_err(|_| invalid("a whole number"));
+    }
+    let is_rate = kind == Kind::WriteBytes;
+    match size::parse(if is_rate { text.trim_end_matches("/s") } else { text }) {
+        Ok(Size::Exact(bytes)) => Ok(bytes),
+        Ok(Size::RoundedDown(bytes)) => {
+            errln!("Warning: --{flag} {text} is rounded down to {}", counted(bytes, "byte"));
+            Ok(bytes)
+        }
+        Err(SizeError::Malformed) => Err(invalid("a size such as 200MiB")),
+        Err(error) => Err(bad_args(format!("--{flag} {text:?}: {error}"))),
+    }
 }
 
 async fn set(invocation: &mut Invocation) -> Result<(), Failure> {

@@ -2,6 +2,7 @@
 
 mod client;
 mod limit;
+mod size;
 
 pub(super) use client::CLIENT;
 pub(super) use limit::LIMIT;
