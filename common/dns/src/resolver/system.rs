@@ -8,7 +8,7 @@ use crate::cache::{Cache, Failure};
 use hickory_proto::rr::Name;
 use std::{
     io,
-    net::{IpAddr, Ipv4Addr, SocketAddr},
+    net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs as _},
     time::Duration,
 };
 
@@ -67,8 +67,7 @@ pub async fn names_of(address: IpAddr) -> Vec<String> {
 /// Parses `resolv.conf`, with the limits that its manual gives. Unknown options are skipped.
 fn from_resolv_conf(text: &str) -> Resolver {
     let (settings, _skipped) = resolv_conf::Config::parse_with_errors(text.as_bytes());
-    let listed = settings.nameservers.iter().take(3).map(|ip| SocketAddr::new(ip.into(), LOCAL.port()));
-    let mut servers: Vec<SocketAddr> = listed.collect();
+    let mut servers: Vec<SocketAddr> = text.lines().filter_map(name_server).take(3).collect();
     if servers.is_empty() {
         servers.push(LOCAL);
     }
@@ -88,6 +87,16 @@ fn from_resolv_conf(text: &str) -> Resolver {
     }
 }
 
+/// The address in a `nameserver` line. A link-local address is usable only with its zone. `resolv_conf` rejects
+/// zones such as `br-lan`, and cannot turn the name of an interface into its index.
+fn name_server(line: &str) -> Option<SocketAddr> {
+    let mut words = line.split(['#', ';']).next()?.split_whitespace();
+    let (Some("nameserver"), Some(host)) = (words.next(), words.next()) else { return None };
+    // Only an address is passed on, so the system's resolver sends no query.
+    host.split('%').next()?.parse::<IpAddr>().ok()?;
+    (host, LOCAL.port()).to_socket_addrs().ok()?.next()
+}
+
 #[cfg(test)]
 mod tests {
     use super::from_resolv_conf;
@@ -102,6 +111,14 @@ mod tests {
         assert_eq!(tried(2, "_a._tcp.b"), ["_a._tcp.b.", "_a._tcp.b.x.test.", "_a._tcp.b.y.test."]);
         assert_eq!(tried(3, "_a._tcp.b"), ["_a._tcp.b.x.test.", "_a._tcp.b.y.test.", "_a._tcp.b."]);
         assert_eq!(tried(5, "_a._tcp.b."), ["_a._tcp.b."]);
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn a_link_local_server_keeps_its_zone() {
+        let text = "nameserver fe80::53%lo\nnameserver fe80::1%absent0\nnameserver localhost\nnameserver fe80::2%7 # x";
+        let servers: Vec<_> = from_resolv_conf(text).servers.iter().map(ToString::to_string).collect();
+        assert_eq!(servers, ["[fe80::53%1]:53", "[fe80::2%7]:53"]);
     }
 
     #[tokio::test]
