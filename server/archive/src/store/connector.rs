@@ -3,6 +3,7 @@
 //! `object_store`'s own would refuse a self-signed certificate even from the trusted file, give up a slow DNS
 //! look-up, and end every request after 30 s.
 
+use jiff::{Span, civil::Date};
 use object_store::{
     ClientConfigKey, ClientOptions,
     client::{HttpClient, HttpConnector},
@@ -28,7 +29,13 @@ impl Connector {
         let is_on = |key| {
             option(key).is_some_and(|value| ["1", "true", "on", "yes", "y"].contains(&&*value.to_lowercase()))
         };
-        let time = |key| option(key).map(|text| humantime::parse_duration(&text)).transpose();
+        let time = |key| {
+            let parse = |text: String| {
+                parse_duration(&text)
+                    .ok_or_else(|| format!("the timeout {text:?} is not a duration such as 30s"))
+            };
+            option(key).map(parse).transpose()
+        };
         let tls = TlsOptions {
             trusted_ca_file: self.ca_file.clone(),
             insecure_skip_verify: is_on(ClientConfigKey::AllowInvalidCertificates),
@@ -67,6 +74,29 @@ impl HttpConnector for Connector {
     }
 }
 
+/// Parses a duration as `object_store` does: `0`, or a sum of terms such as `1m 30s` or `1.5 hours`. jiff alone
+/// would demand descending units, and allow a fraction only in the last term.
+fn parse_duration(text: &str) -> Option<Duration> {
+    if text == "0" {
+        return Some(Duration::ZERO);
+    }
+    let mut sum = Duration::ZERO;
+    let mut rest = text.trim();
+    loop {
+        let (number, tail) = rest.split_at(rest.find(char::is_alphabetic)?);
+        let (unit, tail) = tail.split_at(tail.find(|next: char| !next.is_alphabetic()).unwrap_or(tail.len()));
+        let unit: Span = format!("1 {}", if unit == "M" { "month" } else { unit }).parse().ok()?;
+        // Months and years have a length only from some date.
+        let unit_s = unit.to_duration(Date::ZERO).ok()?.as_secs_f64();
+        sum =
+            sum.checked_add(Duration::try_from_secs_f64(number.trim().parse::<f64>().ok()? * unit_s).ok()?)?;
+        rest = tail.trim_start();
+        if rest.is_empty() {
+            return Some(sum);
+        }
+    }
+}
+
 /// Look-ups that continue past the connect timeout, so that a later attempt finds their result.
 struct CachedResolver;
 
@@ -74,5 +104,28 @@ impl Resolve for CachedResolver {
     fn resolve(&self, name: Name) -> Resolving {
         let lookup = oxetcd_dns::resolve(name.as_str());
         Box::pin(async { Ok(Box::new(lookup.await?.into_iter().map(|ip| SocketAddr::new(ip, 0))) as Addrs) })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn timeouts_are_read_as_object_store_reads_them() {
+        for (text, millis) in [
+            ("0", 0),
+            ("5s", 5_000),
+            ("500msec", 500),
+            ("30 seconds 1m", 90_000),
+            ("1.5m1s", 91_000),
+            ("1d", 86_400_000),
+        ] {
+            assert_eq!(parse_duration(text), Some(Duration::from_millis(millis)), "{text}");
+        }
+        assert!(parse_duration("1M") > parse_duration("4weeks"));
+        for text in ["", "5", "s", "-5s", "5s 3", "5 parsecs"] {
+            assert_eq!(parse_duration(text), None, "{text}");
+        }
     }
 }

@@ -25,6 +25,11 @@ pub(super) enum S3Error {
         "the AWS profile {profile:?} uses {setting}, which is not supported; give it keys, or set AWS_ACCESS_KEY_ID"
     )]
     UnsupportedProfile { profile: String, setting: String },
+    #[error(
+        "a web identity's token goes only to an https STS endpoint, but {0} is an http URL; set AWS_ENDPOINT_URL_STS to \
+         an https URL, or use AWS_ENDPOINT_URL_S3 for a server that has only S3"
+    )]
+    PlainSts(&'static str),
     #[error("cannot read {}: {source}", file.display())]
     Unreadable { file: std::path::PathBuf, source: std::io::Error },
     #[error("there are no AWS credentials, and AWS_EC2_METADATA_DISABLED forbids using the instance's role")]
@@ -54,6 +59,7 @@ fn credentials() -> Result<(&'static str, Option<SharedKeys>), S3Error> {
         return Ok(("environment", None));
     }
     if has_both("AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_ROLE_ARN")? {
+        check_sts_endpoint()?;
         return Ok(("web identity", None));
     }
     let keys = SharedKeys::of_environment()?;
@@ -71,6 +77,15 @@ fn credentials() -> Result<(&'static str, Option<SharedKeys>), S3Error> {
         "instance"
     };
     Ok((source, keys))
+}
+
+/// `object_store` sends a web identity's token only over TLS, and its error would name neither STS nor the URL.
+fn check_sts_endpoint() -> Result<(), S3Error> {
+    let names = ["AWS_ENDPOINT_URL_STS", "AWS_ENDPOINT_URL"];
+    match names.into_iter().find_map(|name| Some((name, variable(name)?))) {
+        Some((name, url)) if url.to_ascii_lowercase().starts_with("http://") => Err(S3Error::PlainSts(name)),
+        _ => Ok(()),
+    }
 }
 
 /// The settings that `object_store` lacks or gets wrong. Its own variables override them.

@@ -93,14 +93,20 @@ fn text_of(path: &Path) -> String {
     Limit::Settings.read_text(path).unwrap_or_default()
 }
 
-/// The settings of a profile in either of AWS's files, with their names in lower case.
+/// The settings of a profile in either of AWS's files, with their names in lower case. A profile may have several
+/// sections, such as `[default]` and `[profile default]`.
 fn settings<'a>(text: &'a str, profile: &str) -> impl Iterator<Item = (String, &'a str)> + use<'a> {
-    let headers = [format!("[{profile}]"), format!("[profile {profile}]")];
-    let lines = text.lines().map(str::trim);
-    let lines = lines.skip_while(move |line| !headers.iter().any(|header| line.starts_with(header))).skip(1);
-    let settings =
-        lines.take_while(|line| !line.starts_with('[')).filter_map(|line| line.split_once(['=', ':']));
-    settings.map(|(name, value)| (name.trim().to_ascii_lowercase(), value.trim()))
+    let mut found = Vec::new();
+    let mut is_in_profile = false;
+    for line in text.lines().map(str::trim) {
+        if let Some((header, _)) = line.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
+            let header = header.trim();
+            is_in_profile = header.strip_prefix("profile ").map_or(header, str::trim_start) == profile;
+        } else if is_in_profile && let Some((name, value)) = line.split_once(['=', ':']) {
+            found.push((name.trim().to_ascii_lowercase(), value.trim()));
+        }
+    }
+    found.into_iter()
 }
 
 fn parse(text: &str, profile: &str) -> Vec<(AmazonS3ConfigKey, String)> {
@@ -126,6 +132,13 @@ mod tests {
                     aws_secret_access_key = c=\r\n[test]\r\naws_session_token = d\r\n";
         assert_eq!(parse(text, "prod"), [(AccessKeyId, "b".into()), (SecretAccessKey, "c=".into())]);
         assert_eq!(parse(text, "pro"), []);
+    }
+
+    #[test]
+    fn every_section_of_a_profile_is_read() {
+        let text = "[default]\nregion = a\n[profile other]\nb = c\n[profile  default]\nrole_arn = d\n";
+        let names: Vec<_> = settings(text, "default").map(|(name, _)| name).collect();
+        assert_eq!(names, ["region", "role_arn"]);
     }
 
     #[test]

@@ -180,4 +180,10 @@ fn a_mistake_in_the_credentials_selects_no_other_identity() {
         let (code, output) = check_config(&archive, &[]);
         assert!(code == Some(1) && output.contains(cause), "{output}");
     }
+    archive.env.push(("AWS_ROLE_ARN", "role".to_owned()));
+    let (code, output) = check_config(&archive, &[]);
+    assert!(
+        code == Some(1) && output.contains("STS endpoint, but AWS_ENDPOINT_URL is an http URL"),
+        "{output}"
+    );
 }
