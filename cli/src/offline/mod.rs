@@ -91,7 +91,7 @@ pub(crate) fn open_reader(path: &Path, wait: Duration) -> Result<Reader, Datadir
             ));
             oxetcd_datadir::open_reader(path, wait)
         }
-        opened => opened.map_err(|source| DatadirError::OpenDatabase { path: path.to_owned(), source }),
+        opened => opened.map_err(|source| DatadirError::opening(path, source)),
     }
 }
 

@@ -64,7 +64,10 @@ pub(crate) enum Problem {
     ValueTooLong { field: String, max_bytes: usize },
     #[error("more than {0} bytes that are neither a key nor a value")]
     TooLong(usize),
-    #[error("unknown field {:.100}", quote(.0))]
+    #[error(
+        "unknown field {:.100}; expected lines such as {{\"key\":\"/a\",\"value\":\"1\"}}, as `etcdctl export` writes them",
+        quote(.0)
+    )]
     UnknownField(String),
     #[error("the field {:.100} appears twice", quote(.0))]
     RepeatedField(String),

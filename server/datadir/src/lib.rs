@@ -31,6 +31,7 @@ mod engine_dir;
 mod error;
 mod export;
 mod file_engine;
+mod file_kind;
 mod file_status;
 mod finding;
 mod identity;

@@ -185,8 +185,7 @@ impl RestoreSource {
         progress: &mut Progress<'_>,
     ) -> Result<Self, DatadirError> {
         check_hash(path, skip_hash_check, progress)?;
-        let reader =
-            Reader::open(path).map_err(|source| DatadirError::OpenDatabase { path: path.into(), source })?;
+        let reader = Reader::open(path).map_err(|source| DatadirError::opening(path, source))?;
         Ok(RestoreSource { path: path.into(), reader })
     }
 

@@ -129,6 +129,14 @@ pub enum DatadirError {
         /// The cause.
         source: BoltError,
     },
+    /// A file that was named as a snapshot or a database is something else.
+    #[error("cannot read {}: not a bbolt file; {kind}", .path.display())]
+    OtherKindOfFile {
+        /// The file.
+        path: PathBuf,
+        /// What it is, and what to do about that.
+        kind: &'static str,
+    },
     /// An open database file cannot be read.
     #[error("{}: {source}", .path.display())]
     Database {
@@ -269,7 +277,7 @@ pub enum DatadirError {
     MissingHash,
     /// The file has the length of neither a database nor a snapshot.
     #[error(
-        "{path} is damaged, compressed or no snapshot: none has {bytes} bytes, so its checksum cannot be verified"
+        "{path} is truncated or padded: no snapshot has {bytes} bytes, so its checksum cannot be verified"
     )]
     SnapshotLength {
         /// The file.

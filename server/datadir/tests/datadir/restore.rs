@@ -222,7 +222,19 @@ fn bad_snapshot_or_options_fail_and_leave_no_data_dir() {
         refused(&whole[..whole.len() - 32], &|_| {}).contains("missing hash but --skip-hash-check=false")
     );
     let skip = |restore: &mut Restore| restore.skip_hash_check = true;
-    assert!(refused(&whole[..4096 * 3], &skip).contains("truncated"));
+    let tar = [&[0; 257][..], b"ustar", &[0; 250], &whole].concat();
+    for (bytes, cause) in [
+        (&b""[..], "it is empty"),
+        (b"\x1f\x8b\x08\0", "compressed with gzip"),
+        (&tar, "a tar archive"),
+        (b"<Error>AccessDenied</Error>\n", "it is text"),
+        (&[1; 4096], "not a bbolt file"),
+        (&whole[..4096 * 3], "truncated"),
+    ] {
+        for error in [refused(bytes, &|_| {}), refused(bytes, &skip)] {
+            assert!(error.contains(cause), "{cause}: {error}");
+        }
+    }
     assert!(refused(b"nothing", &skip).contains("snapshot.db"));
     assert!(refused(&whole, &|restore| restore.bump_revision = u64::MAX).contains("overflow"));
     assert!(
