@@ -7,7 +7,7 @@ use rustix::process::Signal;
 use std::{
     future::poll_fn,
     io, process,
-    sync::atomic::{AtomicU32, Ordering},
+    sync::atomic::{AtomicU64, Ordering},
     task::Poll,
     thread,
 };
@@ -16,12 +16,32 @@ use tokio::signal::unix::{self, SignalKind};
 /// The signals that ask a process to end.
 const TERMINATION_SIGNALS: [Signal; 4] = [Signal::INT, Signal::TERM, Signal::HUP, Signal::QUIT];
 
+/// The signals that end a process by default, although they neither ask for that nor report a crash. Go programs
+/// ignore them, and tools send them to a whole job, for example to make it reopen its log.
+pub(crate) fn stray_signals() -> Vec<i32> {
+    let portable = [
+        Signal::USR1,
+        Signal::USR2,
+        Signal::ALARM,
+        Signal::VTALARM,
+        Signal::PROF,
+        Signal::XCPU,
+        Signal::XFSZ,
+    ];
+    let signals = portable.into_iter().map(Signal::as_raw);
+    #[cfg(target_os = "linux")]
+    let signals = signals
+        .chain([libc::SIGIO, libc::SIGPWR, libc::SIGSTKFLT])
+        .chain(libc::SIGRTMIN()..=libc::SIGRTMAX());
+    signals.collect()
+}
+
 /// The signals for which the command has created an [`Interrupt`], as a set of [`bit`]s.
-static HANDLED_BY_COMMAND: AtomicU32 = AtomicU32::new(0);
+static HANDLED_BY_COMMAND: AtomicU64 = AtomicU64::new(0);
 
 /// The bit of `signal` in a set of signals, numbered as in the kernel's masks.
-fn bit(signal: Signal) -> u32 {
-    1 << (signal.as_raw() - 1)
+fn bit(signal: i32) -> u64 {
+    1 << (signal - 1)
 }
 
 /// The exit code that a shell reports for a process which `signal` has killed.
@@ -52,7 +72,7 @@ fn spawn_signal_thread() -> io::Result<()> {
         let mut stream = unix::signal(SignalKind::from_raw(signal.as_raw()))?;
         runtime.spawn(async move {
             stream.recv().await;
-            if HANDLED_BY_COMMAND.load(Ordering::SeqCst) & bit(signal) == 0 {
+            if HANDLED_BY_COMMAND.load(Ordering::SeqCst) & bit(signal.as_raw()) == 0 {
                 process::exit(exit_code(signal).into());
             }
         });
@@ -91,17 +111,25 @@ pub(crate) fn released_by(signal: Signal) -> Result<(), Failure> {
     if signal == Signal::INT || signal == Signal::TERM { Ok(()) } else { Err(ended_by(signal)) }
 }
 
-/// Whether the process ignores `signal`, as it does SIGHUP under `nohup`. If that cannot be read, it is
-/// assumed.
+/// The signals that the process ignores, as it does SIGHUP under `nohup`. `None` if they cannot be read.
 #[cfg(target_os = "linux")]
-fn is_ignored(signal: Signal) -> bool {
-    let status = procfs::process::Process::myself().and_then(|process| process.status());
-    status.map_or(true, |status| status.sigign & u64::from(bit(signal)) != 0)
+fn ignored_signals() -> Option<u64> {
+    Some(procfs::process::Process::myself().ok()?.status().ok()?.sigign)
 }
 
 #[cfg(not(target_os = "linux"))]
-fn is_ignored(_signal: Signal) -> bool {
-    true
+fn ignored_signals() -> Option<u64> {
+    None
+}
+
+/// Keeps the [`stray_signals`] from ending the process. It installs handlers, because child processes would
+/// inherit an ignored signal. A signal that the caller has set to be ignored stays so.
+fn drop_stray_signals() {
+    let ignored = ignored_signals().unwrap_or(0);
+    for signal in stray_signals().into_iter().filter(|signal| ignored & bit(*signal) == 0) {
+        // The handler outlives its stream. An emulator may reserve a signal, which is no reason to fail.
+        drop(unix::signal(SignalKind::from_raw(signal)));
+    }
 }
 
 /// Listens for termination signals. Once it is created, they no longer terminate the process.
@@ -110,13 +138,14 @@ pub(crate) struct Interrupt {
 }
 
 impl Interrupt {
-    /// Listens for SIGINT, SIGTERM and SIGHUP. For commands that must clean up.
+    /// Listens for SIGINT, SIGTERM and SIGHUP, and drops stray signals. For commands that must clean up.
     ///
     /// # Errors
     /// When a handler cannot be installed.
     pub(crate) fn listen() -> Result<Self, Failure> {
         let mut interrupt = Interrupt::listen_for([Signal::INT, Signal::TERM])?;
         interrupt.add_unless_ignored(Signal::HUP)?;
+        drop_stray_signals();
         Ok(interrupt)
     }
 
@@ -129,13 +158,14 @@ impl Interrupt {
     /// Listens for `signal` too. A signal that the caller has set to be ignored stays so, also for child
     /// processes.
     pub(crate) fn add_unless_ignored(&mut self, signal: Signal) -> Result<(), Failure> {
-        if is_ignored(signal) { Ok(()) } else { self.add(signal) }
+        let may_be_ignored = ignored_signals().is_none_or(|ignored| ignored & bit(signal.as_raw()) != 0);
+        if may_be_ignored { Ok(()) } else { self.add(signal) }
     }
 
     fn add(&mut self, signal: Signal) -> Result<(), Failure> {
         let stream = unix::signal(SignalKind::from_raw(signal.as_raw()));
         self.streams.push((signal, stream.map_err(|error| Failure::new(exit::ERROR, error))?));
-        HANDLED_BY_COMMAND.fetch_or(bit(signal), Ordering::SeqCst);
+        HANDLED_BY_COMMAND.fetch_or(bit(signal.as_raw()), Ordering::SeqCst);
         Ok(())
     }
 

@@ -31,6 +31,7 @@ mod health;
 pub mod hide;
 mod input;
 mod interrupt;
+mod lock_guard;
 pub mod log;
 mod offline;
 pub mod print;
@@ -44,4 +45,5 @@ mod waiting;
 mod window;
 
 pub use interrupt::exit_on_signals_as_init;
+pub use lock_guard::run_if_lock_guard;
 pub use transfer::is_importable;

@@ -4,6 +4,7 @@ use oxetcd_cli::{ctl, exit, hide, log, print::Output, v2ctl};
 use std::{os::unix::ffi::OsStringExt, process::ExitCode};
 
 fn main() -> ExitCode {
+    oxetcd_cli::run_if_lock_guard();
     oxetcd_cli::exit_on_signals_as_init();
     oxetcd_gotext::hint::enable_on_terminal();
     log::to_stderr(oxetcd_logging::Format::Json);

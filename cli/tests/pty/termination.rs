@@ -6,8 +6,8 @@ use super::{
     signals::restore_interrupt,
     terminal::Terminal,
 };
-use oxetcd_testkit::{Process, Signal, require_program};
-use std::{fs, net::TcpListener, process::Command};
+use oxetcd_testkit::{Process, Signal, poll, require_program};
+use std::{fs, net::TcpListener, process::Command, time::Duration};
 
 /// Starts etcdctl without a terminal, as a supervisor does. `env_option` sets the actions of signals, which
 /// the tests would otherwise inherit.
@@ -90,6 +90,55 @@ fn a_signal_to_the_group_reaches_the_command_once_even_if_it_has_left_the_group(
         assert_eq!(holder.wait().code(), Some(7));
         assert_eq!(holder.log().matches("got TERM").count(), 1, "{}", holder.log());
     }
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn stray_signals_end_neither_the_lock_nor_its_command() {
+    if !can_supervise() {
+        return;
+    }
+    let server = Server::start();
+    let done = server.dir.path().join("done");
+    let job = format!(r#"trap "echo got USR1" USR1; {JOB}"#);
+    let args = ["lock", "m", "--ttl=600", "--", "sh", "-c", &job, done.to_str().unwrap()];
+    let holder = supervised(server.endpoint(), "--default-signal", &args);
+    holder.wait_for_log("started");
+    signal_group(&holder, Signal::USR1);
+    holder.wait_for_log("got USR1");
+    let send = r#"for name in USR2 ALRM VTALRM PROF XCPU XFSZ IO PWR RTMIN RTMAX; do kill -s $name $0; done"#;
+    assert!(Command::new("sh").args(["-ec", send, &holder.pid().to_string()]).status().unwrap().success());
+    holder.signal(Signal::QUIT);
+    holder.wait_for_log("got QUIT");
+    fs::write(done, "").unwrap();
+    assert_eq!(holder.wait().code(), Some(7));
+    server.wait_for_keys("m/", 0);
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+#[ignore = "full tier"]
+fn the_command_and_its_step_end_when_etcdctl_is_killed() {
+    if !can_supervise() {
+        return;
+    }
+    let server = Server::start();
+    // The step survives SIGTERM.
+    let step = format!("echo step $$; {JOB}");
+    let done = server.dir.path().join("done");
+    let args = ["lock", "m", "--", "sh", "-c", r#"sh -c "$1" "$0"; true"#, done.to_str().unwrap(), &step];
+    let holder = supervised(server.endpoint(), "--default-signal", &args);
+    let pid = holder.wait_for_log("step ").trim().replace("step ", "");
+    holder.wait_for_log("started");
+    holder.signal(Signal::KILL);
+    let ended =
+        poll::retry(Duration::from_secs(60), Duration::from_millis(50), || {
+            match fs::read_to_string(format!("/proc/{pid}/stat")) {
+                Ok(stat) if !stat.contains(") Z ") => Err(stat),
+                _ => Ok(()),
+            }
+        });
+    ended.expect("the step ends");
 }
 
 fn signal_group(leader: &Process, signal: Signal) {

@@ -80,7 +80,10 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
             closed = session.out.closed() => Err(closed),
             signal = interrupt.received() => released_by(signal),
         },
-        Ok(()) => run_guarded(&session, &mutex, &command, keeps_running, &mut interrupt).await,
+        Ok(()) => {
+            let ttl = Duration::from_secs(ttl_s.unsigned_abs());
+            run_guarded(&session, &mutex, &command, keeps_running, ttl, &mut interrupt).await
+        }
         Err(failure) => Err(failure),
     };
     close_session(&session, lease_session).await;
@@ -137,6 +140,7 @@ async fn run_guarded(
     mutex: &Mutex,
     command: &[Vec<u8>],
     keeps_running: bool,
+    ttl: Duration,
     interrupt: &mut Interrupt,
 ) -> Result<(), Failure> {
     let held = held_key(mutex);
@@ -150,7 +154,8 @@ async fn run_guarded(
         }
         errln!("The lock is lost, so the command is stopped; --keep-running would let it finish");
     };
-    let result = run_command(session, mutex, command, interrupt, must_stop).await;
+    let lease_ttl = (!keeps_running).then_some(ttl);
+    let result = run_command(session, mutex, command, lease_ttl, interrupt, must_stop).await;
     if !is_lost.get() {
         // The news of a loss may still be on its way. If the cluster does not answer, the last renewal
         // decides.
@@ -175,11 +180,12 @@ fn held_key(mutex: &Mutex) -> HeldKey<'_> {
     HeldKey { session: mutex.session(), key, create_revision: mutex.revision().unwrap_or_default() }
 }
 
-/// Runs the command to completion, or until `must_stop` resolves.
+/// Runs the command to completion, or until `must_stop` resolves. [`LockedCommand::spawn`] explains `lease_ttl`.
 async fn run_command(
     session: &Session,
     mutex: &Mutex,
     command: &[Vec<u8>],
+    lease_ttl: Option<Duration>,
     interrupt: &mut Interrupt,
     must_stop: impl Future<Output = ()>,
 ) -> Result<(), Failure> {
@@ -189,7 +195,7 @@ async fn run_command(
     let revision = mutex.header().map_or(0, |header| header.revision);
     let mut child = session.child_command(command);
     child.env("ETCD_LOCK_KEY", OsStr::from_bytes(&key)).env("ETCD_LOCK_REV", revision.to_string());
-    let child = LockedCommand::spawn(&mut child)
+    let child = LockedCommand::spawn(&mut child, lease_ttl)
         .map_err(|error| failed(exec::describe_spawn_error(&command[0], &error)))?;
     let status = child.wait(interrupt, must_stop).await.map_err(failed)?;
     if status.success() {

@@ -4,10 +4,15 @@
 //! one as a request to skip their cleanup. And a signal must not end the lock while the command's work goes
 //! on, as it would if a shell died and left its current step running.
 //!
+//! If etcdctl itself dies, a [`LockGuard`] ends the command.
+//!
 //! The command stays in etcdctl's process group. In a group of its own it could not prompt on the terminal,
 //! and it would survive a SIGKILL for that group.
 
-use crate::interrupt::Interrupt;
+use crate::{
+    interrupt::{Interrupt, stray_signals},
+    lock_guard::LockGuard,
+};
 use futures::{FutureExt as _, future::FusedFuture};
 use rustix::process::{Pid, Signal, getpgid, getpgrp, kill_process};
 use std::{
@@ -47,6 +52,11 @@ impl Witness {
         pid_of(self.0.as_ref()?)
     }
 
+    /// The signal that has killed the witness, if it has died.
+    fn cause_of_death(&mut self) -> Option<i32> {
+        self.0.as_mut()?.try_wait().ok()??.signal()
+    }
+
     /// Closes the input of the witness, and returns the signal that has killed it before, if any.
     async fn stop(&mut self) -> Option<i32> {
         self.0.take()?.wait().await.ok()?.signal()
@@ -62,6 +72,7 @@ fn pid_of(child: &Child) -> Option<Pid> {
 pub(super) struct LockedCommand {
     command: Child,
     witness: Witness,
+    guard: Option<LockGuard>,
     /// The children that etcdctl had before the command, such as a `tee` that reads its output.
     inherited: HashSet<Pid>,
     /// The processes that the command had started when a signal arrived. The lock lasts until they have
@@ -72,17 +83,18 @@ pub(super) struct LockedCommand {
 }
 
 impl LockedCommand {
-    pub(super) fn spawn(command: &mut Command) -> io::Result<Self> {
+    /// Starts `command`. With a `lease_ttl`, the command is ended if etcdctl dies, before that lease can expire.
+    pub(super) fn spawn(command: &mut Command, lease_ttl: Option<Duration>) -> io::Result<Self> {
+        // A lease is renewed after a third of its TTL, so two thirds are normally left.
+        let mut guard = lease_ttl.and_then(|ttl| LockGuard::start(GRACE.min(ttl / 3)));
         processes::adopt_orphans();
         let inherited = processes::descendants(&HashSet::new()).iter().map(|process| process.pid).collect();
         let witness = Witness::start();
-        Ok(LockedCommand {
-            command: command.spawn()?,
-            witness,
-            inherited,
-            work: HashSet::new(),
-            forwarded: None,
-        })
+        let command = command.spawn()?;
+        if let (Some(guard), Some(pid)) = (&mut guard, pid_of(&command)) {
+            guard.add(pid);
+        }
+        Ok(LockedCommand { command, witness, guard, inherited, work: HashSet::new(), forwarded: None })
     }
 
     /// Waits for the command to exit, and after a signal also for the rest of its work. When `stop` resolves,
@@ -117,7 +129,7 @@ impl LockedCommand {
                     is_killed = true;
                     self.forward(Signal::KILL);
                 }
-                _ = child_exited.recv() => {}
+                _ = child_exited.recv() => self.replace_dead_witness(),
                 () = sleep(POLL_INTERVAL), if status.is_some() => {}
             }
             let running = self.running();
@@ -125,6 +137,9 @@ impl LockedCommand {
             let left: Vec<_> = running.iter().filter(|process| self.work.contains(&process.pid)).collect();
             let Some(first) = left.first() else {
                 self.witness.stop().await;
+                if let Some(guard) = self.guard {
+                    guard.dismiss();
+                }
                 return Ok(status);
             };
             if !std::mem::replace(&mut has_explained, true) {
@@ -160,6 +175,15 @@ impl LockedCommand {
         }
     }
 
+    /// A stray signal to the group kills the witness, which could then show no later signal. After a termination
+    /// signal, [`LockedCommand::pass_on`] needs the dead witness.
+    fn replace_dead_witness(&mut self) {
+        if self.witness.cause_of_death().is_some_and(|signal| stray_signals().contains(&signal)) {
+            self.record_work();
+            self.witness = Witness::start();
+        }
+    }
+
     fn forward(&mut self, signal: Signal) {
         self.record_work();
         self.forwarded = Some((signal, HashSet::new()));
@@ -169,8 +193,13 @@ impl LockedCommand {
     }
 
     fn record_work(&mut self) {
-        let running = self.running();
-        self.work.extend(running.iter().map(|process| process.pid));
+        for process in self.running() {
+            if self.work.insert(process.pid)
+                && let Some(guard) = &mut self.guard
+            {
+                guard.add(process.pid);
+            }
+        }
     }
 
     /// The processes that the command has started, apart from daemons. It reaps the orphans that have exited.
