@@ -14,13 +14,20 @@ use crate::{
     print::counted,
     waiting,
 };
-use oxetcd_gotext::input::Limit;
+use oxetcd_gotext::{
+    input::Limit,
+    text::{self, NotText},
+};
 use std::{
-    cell::OnceCell,
-    io::{self, IsTerminal as _},
+    cell::{Cell, OnceCell},
+    io::{self, BufRead, IsTerminal as _, Read},
+    rc::Rc,
 };
 
-/// Reads the value of a key from standard input, to its end. Returns `None` if the input is empty.
+/// How much input after the last line that a command needs is examined.
+const EXAMINED_BYTES: u64 = 128 << 10;
+
+/// Reads the value of a key from standard input, to its end and byte for byte. Returns `None` if the input is empty.
 pub(crate) fn read_value() -> Result<Option<Vec<u8>>, Failure> {
     waiting::for_input("no value was given, so it is read from the terminal; end it with Ctrl+D");
     let value = Limit::Request.read(io::stdin()).map_err(|error| {
@@ -30,6 +37,55 @@ pub(crate) fn read_value() -> Result<Option<Vec<u8>>, Failure> {
         )
     })?;
     Ok((!value.is_empty()).then_some(value))
+}
+
+/// Standard input as lines of text, decoded as a file is.
+pub(crate) struct TextInput {
+    decoded: Box<dyn BufRead>,
+    may_wait: Rc<Cell<bool>>,
+}
+
+impl TextInput {
+    pub(crate) fn stdin() -> Self {
+        let may_wait = Rc::new(Cell::new(true));
+        TextInput { decoded: Box::new(text::reader(RawInput { may_wait: may_wait.clone() })), may_wait }
+    }
+
+    /// Reads a line, with its line feed unless the input ends first.
+    pub(crate) fn read_line(&mut self, limit: Limit) -> io::Result<Vec<u8>> {
+        let not_text = || io::Error::other(format!(r#"{NotText}, and write other bytes as in "\xff""#));
+        match limit.read_line(&mut self.decoded) {
+            // UTF-16 without a byte order mark has zero bytes.
+            Ok(line) if line.contains(&0) => Err(not_text()),
+            Err(error) if error.kind() == io::ErrorKind::InvalidData => Err(not_text()),
+            line => line,
+        }
+    }
+
+    /// Whether anything but white space has arrived after the last line. Never waits, as the caller may keep its
+    /// pipe open.
+    pub(crate) fn has_more_text(self) -> bool {
+        self.may_wait.set(false);
+        self.decoded
+            .take(EXAMINED_BYTES)
+            .bytes()
+            .any(|byte| !byte.is_ok_and(|byte| byte.is_ascii_whitespace()))
+    }
+}
+
+/// Standard input without the standard library's buffer, which would hide input from [`pending_bytes`].
+struct RawInput {
+    /// If not, the input seems to end where it would block.
+    may_wait: Rc<Cell<bool>>,
+}
+
+impl Read for RawInput {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if !self.may_wait.get() && pending_bytes() == 0 {
+            return Ok(0);
+        }
+        Ok(rustix::io::retry_on_intr(|| rustix::io::read(io::stdin(), &mut *buffer))?)
+    }
 }
 
 /// How many bytes a pipe, socket or file on standard input can deliver without waiting. What is typed ahead

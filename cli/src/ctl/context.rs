@@ -233,6 +233,9 @@ fn read_password(path: &Path) -> Result<String, Failure> {
     let text = oxetcd_gotext::text::decode(&read(path, "the password")?)
         .map_err(|error| bad_args(format!("{}: {error}", path.display())))?;
     let password = oxetcd_gotext::text::only_line(&text).map(str::to_owned);
+    if password.as_ref().is_some_and(|password| password.trim() != password) {
+        errln!("Warning: {}: the password begins or ends with a space, which is part of it", path.display());
+    }
     password.ok_or_else(|| bad_args(format!("{}: expected one line with the password", path.display())))
 }
 

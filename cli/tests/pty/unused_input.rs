@@ -11,9 +11,9 @@ use std::{
 
 /// Runs a shell script, in which `ctl` and `v2` are etcdctl, and returns its standard output and standard
 /// error. The script must succeed. Its standard input has `input`, and stays open.
-fn run(server: &Server, script: &str, input: &str) -> (String, String) {
+fn run(server: &Server, script: &str, input: impl AsRef<[u8]>) -> (String, String) {
     let (reader, mut writer) = io::pipe().unwrap();
-    writer.write_all(input.as_bytes()).unwrap();
+    writer.write_all(input.as_ref()).unwrap();
     let functions = r#"
         ctl() { "$0" --endpoints "$ENDPOINT" --dial-timeout 100s --command-timeout 100s "$@"; }
         v2() { ETCDCTL_API=2 "$0" --no-sync --endpoints "http://$ENDPOINT" --timeout 100s --total-timeout 100s "$@"; }
@@ -34,7 +34,7 @@ fn assert_warning(stderr: &str, warning: &str) {
 
 /// Asserts that `script` fails with `message`.
 #[track_caller]
-fn assert_refused(server: &Server, script: &str, input: &str, message: &str) {
+fn assert_refused(server: &Server, script: &str, input: impl AsRef<[u8]>, message: &str) {
     let (stdout, stderr) = run(server, &format!("if {script}; then exit 1; fi"), input);
     assert!(stdout.is_empty() && stderr.contains(message), "{script}: {stdout}{stderr}");
 }
@@ -105,6 +105,35 @@ fn a_piped_password_that_would_be_cut_or_empty_is_refused() {
         "ctl user passwd root --interactive=false; ctl user add bob --interactive=false; ctl auth enable
         ctl user get root --user root:first; ctl user get bob --user bob:second";
     run(&server, script, "first\nsecond\n");
+}
+
+/// `text` as Windows saves it: in UTF-8 and in UTF-16, each with a byte order mark.
+fn saved_on_windows(text: &str) -> [Vec<u8>; 2] {
+    let marked = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+    [marked.encode_utf16().flat_map(u16::to_le_bytes).collect(), marked.into_bytes()]
+}
+
+#[test]
+fn piped_text_is_decoded_and_a_piped_value_is_not() {
+    let server = Server::start_with("http", &["--bcrypt-cost=4"]);
+    for script in saved_on_windows("mod(\"x\") = \"0\"\n\nput k é\nget k\n\n\n \n") {
+        assert_eq!(run(&server, "ctl txn", script).0, "SUCCESS\n\nOK\n\nk\né\n");
+    }
+    for script in saved_on_windows("\nput k v\n\n\nput k w\n") {
+        assert_refused(&server, "ctl txn", script, "after the third blank line");
+    }
+    for command in ["ctl txn", "ctl user add u --interactive=false", "ctl watch -i"] {
+        for bytes in [&b"caf\xe9\n"[..], b"a\0\n\0"] {
+            assert_refused(&server, command, bytes, "save it as UTF-8");
+        }
+    }
+    let value = r"printf '\357\273\277\377\r\n' | ctl put k; ctl get k --hex --print-value-only";
+    assert_eq!(run(&server, value, "").0, "OK\n\\xef\\xbb\\xbf\\xff\\x0d\\x0a\n");
+
+    let [utf16, utf8] = saved_on_windows("sésame\nsésame\n");
+    run(&server, "ctl user add root", utf16);
+    run(&server, "ctl user add bob --interactive=false; ctl auth enable", utf8);
+    run(&server, "ctl user get root --user root:sésame; ctl user get bob --user bob:sésame", "");
 }
 
 #[test]

@@ -9,7 +9,7 @@ use crate::{
     ctl::{KEY_VALUE, Session},
     exit,
     go::{number::parse_int, quote::quote, scan::scan_comparison},
-    input,
+    input::{self, TextInput},
     print::Output,
     waiting,
 };
@@ -19,11 +19,8 @@ use oxetcd_api::etcdserverpb::{
     request_op::Request,
 };
 use oxetcd_gotext::input::Limit;
-use std::io::{self, BufRead, BufReader, Read};
+use std::io;
 
-/// The size of the buffer for standard input, and how much input after the transaction is examined. It
-/// exceeds the standard library's own buffer, which is therefore bypassed and hides no input.
-const BUFFER_BYTES: usize = 64 << 10;
 /// What each word counts against the limit of the input, on top of its text.
 const WORD_BYTES: usize = 192;
 
@@ -76,9 +73,9 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
              -i prompts for them",
         );
     }
-    let mut stdin = BufReader::with_capacity(BUFFER_BYTES, io::stdin().lock());
-    let request = read_txn(&mut stdin, &session.out, interactive).await?;
-    if has_more_text(stdin) {
+    let mut stdin = TextInput::stdin();
+    let request = read_txn(|| stdin.read_line(Limit::Request), &session.out, interactive).await?;
+    if stdin.has_more_text() {
         return Err(invalid(
             "txn has input after the third blank line; exactly one blank line ends each of the comparisons, the \
              success requests and the failure requests",
@@ -87,14 +84,12 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     session.show(&client.txn(request).await.map_err(failed)?)
 }
 
-/// Whether anything but white space has arrived on standard input. Never waits, as the caller may keep its
-/// pipe open.
-fn has_more_text(stdin: BufReader<impl Read>) -> bool {
-    let available = stdin.buffer().len() as u64 + input::pending_bytes().min(BUFFER_BYTES as u64);
-    stdin.take(available).bytes().map_while(Result::ok).any(|byte| !byte.is_ascii_whitespace())
-}
-
-async fn read_txn(input: &mut impl BufRead, out: &Output, interactive: bool) -> Result<TxnRequest, Failure> {
+/// `input` returns the next line with its line feed.
+async fn read_txn(
+    mut input: impl FnMut() -> io::Result<Vec<u8>>,
+    out: &Output,
+    interactive: bool,
+) -> Result<TxnRequest, Failure> {
     let prompt = |text: &str| {
         if interactive {
             out.line(text);
@@ -104,7 +99,7 @@ async fn read_txn(input: &mut impl BufRead, out: &Output, interactive: bool) -> 
     let mut request = TxnRequest::default();
     let mut held_bytes = 0;
     let mut next_line = |part| {
-        let line = read_line(input, part)?;
+        let line = content(input().map_err(invalid)?, part)?;
         let text = line.as_deref().unwrap_or_default();
         held_bytes += text.len() + WORD_BYTES * text.split(u8::is_ascii_whitespace).count();
         Limit::Request
@@ -127,9 +122,8 @@ async fn read_txn(input: &mut impl BufRead, out: &Output, interactive: bool) -> 
     Ok(request)
 }
 
-/// The next line; `None` when it is blank.
-fn read_line(input: &mut impl BufRead, part: &str) -> Result<Option<Vec<u8>>, Failure> {
-    let mut line = Limit::Request.read_line(input).map_err(invalid)?;
+/// The text of a line; `None` when it is blank.
+fn content(mut line: Vec<u8>, part: &str) -> Result<Option<Vec<u8>>, Failure> {
     if line.pop() != Some(b'\n') {
         return Err(invalid(format!("EOF\nHint: the blank line that ends the {part} is missing")));
     }

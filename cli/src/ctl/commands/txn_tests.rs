@@ -10,7 +10,8 @@ fn now<T>(future: impl Future<Output = T>) -> T {
 }
 
 fn read(text: &str) -> Result<TxnRequest, String> {
-    now(read_txn(&mut text.as_bytes(), &Output::memory(), false)).map_err(show)
+    let mut input = text.as_bytes();
+    now(read_txn(|| Limit::Request.read_line(&mut input), &Output::memory(), false)).map_err(show)
 }
 
 fn show(failure: Failure) -> String {

@@ -100,6 +100,11 @@ async fn add(invocation: &mut Invocation) -> Result<(), Failure> {
             }
         }
     };
+    if password.is_empty() && !no_password {
+        errln!(
+            "Warning: the password is empty, so this user cannot log in until `etcdctl user passwd` sets one"
+        );
+    }
     let options = Some(UserAddOptions { no_password });
     let request =
         AuthUserAddRequest { name: name.clone(), password, options, ..AuthUserAddRequest::default() };
@@ -186,7 +191,6 @@ fn new_password(matches: &Matches, out: &Output, user: &str, is_new_user: bool) 
             if !is_new_user {
                 return Err(bad_args("empty password: the first line of standard input is blank or missing"));
             }
-            errln!("Warning: the first line of standard input is blank or missing, so the password is empty");
             return Ok(String::new());
         }
         // etcd's etcdctl takes the first word. Taking the whole line would silently set another password.

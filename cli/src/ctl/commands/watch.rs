@@ -100,9 +100,9 @@ enum InputError {
 fn read_lines() -> mpsc::Receiver<Result<Vec<u8>, InputError>> {
     let (sender, lines) = mpsc::channel(1);
     std::thread::spawn(move || {
-        let mut input = io::stdin().lock();
+        let mut input = crate::input::TextInput::stdin();
         loop {
-            let line = oxetcd_gotext::input::Limit::Settings.read_line(&mut input).map_err(InputError::Read);
+            let line = input.read_line(oxetcd_gotext::input::Limit::Settings).map_err(InputError::Read);
             let line = line
                 .and_then(|mut line| line.pop_if(|end| *end == b'\n').map(|_| line).ok_or(InputError::Eof));
             let last = line.is_err();
