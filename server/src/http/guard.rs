@@ -18,6 +18,8 @@ const NAME_IGNORED: &str =
     "CommonName of client sending a request against gateway will be ignored and not used as expected";
 /// The wildcard.
 const ANY: &str = "*";
+/// The paths that monitors call.
+const MONITORING_PATHS: [&str; 5] = ["/health", "/livez", "/readyz", "/metrics", "/version"];
 const CORS: [(header::HeaderName, &str); 2] = [
     (header::ACCESS_CONTROL_ALLOW_HEADERS, "accept, content-type, authorization"),
     (header::ACCESS_CONTROL_ALLOW_METHODS, "POST, GET, OPTIONS, PUT, DELETE"),
@@ -86,7 +88,7 @@ impl Access {
         tracing::warn!(host, "rejecting HTTP request to prevent DNS rebinding attacks");
         let remedy = match self.hosts.is_empty() {
             // A whitelist would also bind programs, and so refuse the probes.
-            true => format!("allow its pages:\n  etcd --cors http://{}", with_port(authority(request))),
+            true => format!("allow its pages:\n  etcd --cors http://{}", authority(request)),
             false => "add the name to --host-whitelist.".to_owned(),
         };
         let text = format!(
@@ -109,10 +111,13 @@ impl Access {
             Some(origin) => !origin.starts_with("https:") && !self.lists(origin),
             // A page reads from its own host without an origin. It may change its `User-Agent`, and PowerShell
             // has a browser's, but it cannot remove this header.
-            // Some monitors send it too, so their paths are exempt.
+            // Node.js and Deno send it too, as `*`, but a page can set that value. So only those requests are
+            // exempt that reveal no keys, or that no page can make.
             None => {
-                let is_probe = matches!(request.uri().path(), "/health" | "/livez" | "/readyz");
-                request.method().is_safe() && headers.contains_key(header::ACCEPT_LANGUAGE) && !is_probe
+                // A browser's WebSocket handshake always has an origin, and a page cannot set this header.
+                let is_handshake = headers.contains_key(header::SEC_WEBSOCKET_KEY);
+                let is_exempt = is_handshake || MONITORING_PATHS.contains(&request.uri().path());
+                request.method().is_safe() && headers.contains_key(header::ACCEPT_LANGUAGE) && !is_exempt
             }
         }
     }
@@ -207,7 +212,7 @@ fn has_certificate<B>(request: &Request<B>) -> bool {
     request.extensions().get::<Arc<Identity>>().is_some_and(|identity| identity.certificate.is_some())
 }
 
-/// Compares two origins, ignoring default ports: browsers omit them, and `--cors` requires them.
+/// Compares two origins, ignoring default ports: browsers omit them, and `--cors` stores them.
 fn same_origin(one: &str, other: &str) -> bool {
     fn without_default_port(origin: &str) -> &str {
         let port = if origin.starts_with("https:") { ":443" } else { ":80" };
@@ -220,11 +225,6 @@ fn same_origin(one: &str, other: &str) -> bool {
 fn authority<B>(request: &Request<B>) -> &str {
     let named = request.headers().get(header::HOST).and_then(|host| host.to_str().ok());
     request.uri().authority().map(|at| at.as_str()).or(named).unwrap_or("")
-}
-
-/// `--cors` requires a port.
-fn with_port(authority: &str) -> String {
-    if host_name(authority) == authority { format!("{authority}:80") } else { authority.to_owned() }
 }
 
 /// A host without its port.

@@ -131,6 +131,7 @@ async fn by_default_only_other_sites_and_rebound_names_are_refused() {
         (POST, "host: etcd.svc", true),
         (GET, "host: etcd.svc; user-agent: Mozilla/5.0", true),
         (GET, "host: etcd.svc; accept-language: *; sec-fetch-mode: cors", true),
+        (socket, "host: etcd.svc; accept-language: *", true),
         (socket, "host: etcd.svc; origin: http://etcd.svc", true),
         (socket, "host: etcd.svc; origin: http://localhost/", true),
         // The console: at an address, on a forwarded port, at an advertised name, and behind TLS.
@@ -145,15 +146,23 @@ async fn by_default_only_other_sites_and_rebound_names_are_refused() {
         (socket, "origin: https://other.example; user-agent: Mozilla/5.0", false),
         (socket, "host: other.example; origin: http://other.example; user-agent: Mozilla/5.0", false),
         (GET, "host: other.example; accept-language: en; user-agent: curl", false),
+        (GET, "host: other.example; accept-language: *", false),
+        (socket, "host: other.example; origin: http://other.example; accept-language: *", false),
         (GET, "host: localhost.other.example; accept-language: en; x-forwarded-proto: https", false),
     ] {
-        let path = if protocol == GET { "/version" } else { "/v3/auth/status" };
+        let path = if protocol == GET { "/v2/members" } else { "/v3/auth/status" };
         let mut client = world.client(Caller::Root, &world.http, path);
         let pairs = headers.split("; ").filter_map(|header| header.split_once(": "));
         client.headers.extend(pairs.map(|(name, value)| (name, value.to_owned())));
         let response = client.send(protocol, path, "{}").await;
         assert_eq!(verdict(path, &response) == Verdict::Admitted, is_admitted, "{headers}: {response}");
         assert!(!response.contains("Access-Control"), "{headers}: {response}");
+    }
+    // Node's fetch, without TLS.
+    for path in ["/version", "/metrics", "/health"] {
+        let mut client = world.client(Caller::Root, &world.http, path);
+        client.headers.extend([("host", "etcd.svc".to_owned()), ("accept-language", "*".to_owned())]);
+        assert_eq!(status(&client.send(GET, path, "").await), "200", "{path}");
     }
 }
 
