@@ -105,8 +105,14 @@ fn refusals(config: &Config) -> Vec<&'static str> {
         ),
         (
             admits_any_name,
-            "with authentication, users' certificates are refused as peers, unless --peer-cert-allowed-cn lists them",
+            "with authentication, users' certificates are refused as peers, and so are strangers' that have no SAN or \
+             are only for clients, unless --peer-cert-allowed-cn lists them",
         ),
+        (
+            config.auth.root_password.is_some(),
+            "ETCD_ROOT_PASSWORD enables authentication at startup, so anonymous clients are refused",
+        ),
+        (true, "with authentication, a login with an empty password is refused"),
     ];
     all.into_iter().filter_map(|(applies, text)| applies.then_some(text)).collect()
 }

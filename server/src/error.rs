@@ -30,6 +30,11 @@ pub enum Error {
          LimitMEMLOCK=infinity in a systemd unit)"
     )]
     LockMemory(#[source] io::Error),
+    /// `ETCD_ROOT_PASSWORD` holds no usable password.
+    #[error(
+        "ETCD_ROOT_PASSWORD must be one line of at most 72 bytes that is not blank; correct it, or unset it"
+    )]
+    RootPasswordVariable,
     /// `--root-password-file` holds no usable password.
     #[error("--root-password-file {}: {source}", oxetcd_gotext::os::shown_password_file(path))]
     #[doc(hidden)]

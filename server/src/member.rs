@@ -169,7 +169,7 @@ impl Member {
                 () = member.failed() => may_serve = false,
             },
             Some(RootPassword::Malformed(error)) if member.node.users().is_enabled() => {
-                tracing::warn!(%error, "ignored a malformed password file, because authentication is enabled");
+                tracing::warn!(%error, "ignored a malformed root password, because authentication is enabled");
             }
             Some(RootPassword::Malformed(error)) => return Err(error),
             None => {}

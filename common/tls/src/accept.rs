@@ -8,13 +8,13 @@ use crate::{
     rules::{Revocation, Rules},
     suites::{provider, versions},
     verify::{ClientVerifier, Validator},
-    x509::{Certificate, HostnameError, matches},
+    x509::{Certificate, HostnameError, Purpose, matches},
 };
 use rustls::{
     ServerConfig,
     server::{Acceptor, NoServerSessionStorage},
 };
-use std::{fmt, io, net::IpAddr, pin::Pin, sync::Arc, time::Duration};
+use std::{fmt, io, net::IpAddr, path::Path, pin::Pin, sync::Arc, time::Duration};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio_rustls::{LazyConfigAcceptor, server::TlsStream};
 
@@ -55,21 +55,37 @@ pub struct Identity {
 pub struct ClientCertificate {
     common_name: String,
     hosts: Vec<String>,
+    allows_server_auth: bool,
 }
 
 impl ClientCertificate {
+    /// Reads the first certificate of a PEM file.
+    ///
+    /// # Errors
+    /// When the file cannot be read or holds something else.
+    pub fn read(path: &Path) -> Result<Self, TlsError> {
+        Ok(ClientCertificate::of(load::chain(path)?.0))
+    }
+
     fn of(certificate: Certificate) -> Self {
+        let allows_server_auth = certificate.extensions.allow(Purpose::Server);
         let names = certificate.extensions.alt_names;
         let addresses = names.addresses.iter().map(|address| address.to_canonical().to_string());
         ClientCertificate {
             common_name: certificate.common_name,
             hosts: addresses.chain(names.dns).collect(),
+            allows_server_auth,
         }
     }
 
     /// The subject's common name, even if it does not count as a user name.
     pub fn common_name(&self) -> Option<&str> {
         Some(&*self.common_name).filter(|name| !name.is_empty())
+    }
+
+    /// Whether no server could present it, because it names no host or its extended key usage forbids that.
+    pub fn is_client_only(&self) -> bool {
+        self.hosts.is_empty() || !self.allows_server_auth
     }
 
     /// Whether an alternative name matches this host name or IP address.

@@ -63,7 +63,7 @@ fn parse(path: &Path, block: &Block) -> Result<Certificate, TlsError> {
 
 /// The leaf certificate and the whole chain to present. Only the leaf is parsed; the other side verifies the
 /// rest.
-fn chain(path: &Path) -> Result<(Certificate, Vec<CertificateDer<'static>>), TlsError> {
+pub(crate) fn chain(path: &Path) -> Result<(Certificate, Vec<CertificateDer<'static>>), TlsError> {
     let blocks = certificates(path, &LABELS[..2])?;
     Ok((parse(path, &blocks[0])?, blocks.into_iter().map(|block| block.der.into()).collect()))
 }

@@ -1,6 +1,6 @@
 //! Settings in the environment: `ETCD_MAX_TXN_OPS` for `--max-txn-ops`.
 
-use crate::{error::ConfigError, secrets, settings::Settings, table};
+use crate::{error::ConfigError, secrets, security::RootPasswordVariable, settings::Settings, table};
 use oxetcd_logging::{Level, Notice};
 
 const PREFIX: &str = "ETCD_";
@@ -59,7 +59,7 @@ fn check_unused(
         if given.contains(key) {
             return Err(ConfigError::ShadowedVariable(key.clone()));
         }
-        if key != "ETCD_VERSION" {
+        if key != "ETCD_VERSION" && key != RootPasswordVariable::NAME {
             let notice = Notice::new(Level::Warn, "unrecognized environment variable");
             // The value is not logged, because any variable may hold a secret. An empty value is mentioned,
             // because it explains why a flag's variable is unused.

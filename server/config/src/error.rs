@@ -160,18 +160,19 @@ pub enum ConfigError {
         "--peer-client-cert-auth has no effect with --peer-auto-tls, so anybody could connect as a peer: give --peer-cert-file and --peer-key-file, or remove --peer-client-cert-auth"
     )]
     PeerCertAuthWithAutoTls,
-    /// Client certificates are required, no listener can check them, and other machines can reach `url`.
+    /// Certificates are required, but other machines can reach `url`, which cannot check them. `prefix` is that of
+    /// the flags: empty, or `peer-`.
     #[error(
-        "--client-cert-auth is set, but no listener checks certificates, so anybody could connect to {url}: listen \
-         on an https URL with --cert-file and --key-file, or remove --client-cert-auth"
+        "--{prefix}client-cert-auth is set, but anybody could connect to {url}, which checks no certificates: make \
+         it an https URL with --{prefix}cert-file and --{prefix}key-file, or remove --{prefix}client-cert-auth"
     )]
-    CertAuthWithoutTls { url: String },
-    /// Client certificates are required in a place that is not read, and other machines can reach `url`.
+    CertAuthWithoutTls { prefix: &'static str, url: String },
+    /// Certificates are required in a place that is not read, and other machines can reach `url`.
     #[error(
         "{place} has no effect, so anybody could connect to {url}: remove it, or set client-cert-auth and \
-         trusted-ca-file under client-transport-security in the file"
+         trusted-ca-file under {section} in the file"
     )]
-    CertAuthIgnored { place: String, url: String },
+    CertAuthIgnored { place: String, section: &'static str, url: String },
     /// The TLS version is neither `TLS1.2` nor `TLS1.3`.
     #[error("unexpected TLS version {0:?} (must be one of: TLS1.2, TLS1.3)")]
     UnknownTlsVersion(String),

@@ -11,6 +11,7 @@ use crate::{
     file_value::{convert, is_zero, kind_name, mismatch, url_structs},
     flag::{Flag, Kind},
     legacy::{self, Source},
+    port::Port,
     settings::Settings,
     table::{self, FIELDS, Role},
     yaml::{self, Budget, Entry, Located, Yaml, YamlNode},
@@ -49,8 +50,12 @@ pub(super) fn parse(text: &[u8], name: &str, notices: &mut Vec<Notice>) -> Resul
     reader.warnings.sort_by_key(|(line, _)| *line);
     notices.extend(reader.warnings.into_iter().map(|(_, notice)| notice));
     read?;
-    let place = |line| format!("client-cert-auth at {}", location(name, Some(line)));
-    reader.settings.ignored_cert_auth = yaml::line_of_client_cert_auth(&text).map(place);
+    for port in Port::ALL {
+        if let Some(line) = yaml::line_of_cert_auth(&text, port) {
+            let place = format!("client-cert-auth at {}", location(name, Some(line)));
+            reader.settings.cert_auth_mentions.push((port, place));
+        }
+    }
     legacy::migrate(&mut reader.settings, Source::File, notices)?;
     Ok(reader.settings)
 }

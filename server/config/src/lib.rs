@@ -42,6 +42,7 @@ mod observe;
 mod overridden;
 mod paths;
 mod peer_urls;
+mod port;
 pub mod prompt;
 mod raft;
 mod reference;
@@ -79,7 +80,7 @@ pub use raft::RaftConfig;
 pub use reference::{reference, sample};
 pub use secrets::{password_ranges, shown_arguments};
 pub use sections::{Section, parse_sections};
-pub use security::{AuthConfig, SecurityConfig, TlsConfig, TlsOptions, TlsVersion};
+pub use security::{AuthConfig, RootPasswordVariable, SecurityConfig, TlsConfig, TlsOptions, TlsVersion};
 pub use storage::{AutoCompaction, StorageConfig};
 pub use subcommand::{Program, Run, SUBCOMMANDS, Subcommand};
 pub use table::{GROUPS, Group, REMOVED, Removed};
@@ -187,7 +188,8 @@ impl Config {
             Some(path) => {
                 notices.extend(overridden::warnings(&settings, env, path));
                 let mut loaded = file::load(Path::new(path), notices)?;
-                loaded.ignored_cert_auth = loaded.ignored_cert_auth.or(overridden::cert_auth(&settings, env));
+                loaded.cert_auth_mentions.extend(overridden::cert_auth(&settings, env));
+                overridden::keep_root_password_file(&settings, env, &mut loaded);
                 loaded
             }
             None => {
@@ -205,6 +207,7 @@ impl Config {
             paths::relocate(&mut settings, locate);
         }
         let mut config = Config::of(&settings, file.is_some(), notices)?;
+        config.auth.root_password = RootPasswordVariable::of(env);
         if config.datastore.endpoint.is_none() {
             defaults::check_data_dir(&mut config, is_dir_chosen, notices)?;
         }
@@ -290,7 +293,7 @@ impl Config {
             notices: Vec::new(),
             empty_default_dir: None,
         };
-        cert_auth::check(&config, settings.ignored_cert_auth.as_deref())?;
+        cert_auth::check(&config, &settings.cert_auth_mentions)?;
         if config.datastore.endpoint.is_some() {
             config.auto_defrag = None;
             config.autopilot = None;

@@ -111,6 +111,34 @@ pub struct AuthConfig {
     pub token_ttl: Duration,
     /// The file with the password of `root`, with which a new cluster enables authentication.
     pub root_password_file: Option<std::path::PathBuf>,
+    /// The password of `root` in the environment. The file takes precedence.
+    pub root_password: Option<RootPasswordVariable>,
+}
+
+/// The value of `ETCD_ROOT_PASSWORD`, which Bitnami's image of etcd has made common. `Debug` does not show it.
+#[derive(Clone)]
+pub struct RootPasswordVariable(String);
+
+impl RootPasswordVariable {
+    /// The variable's name. It has no flag, because other users can read a command line.
+    pub const NAME: &str = "ETCD_ROOT_PASSWORD";
+
+    /// An empty variable counts as unset, since Bitnami's scripts always export it.
+    pub(super) fn of(env: &[(String, String)]) -> Option<Self> {
+        let (_, value) = env.iter().find(|(name, value)| name == Self::NAME && !value.is_empty())?;
+        Some(RootPasswordVariable(value.clone()))
+    }
+
+    /// The variable's text.
+    pub fn expose(&self) -> &str {
+        &self.0
+    }
+}
+
+impl std::fmt::Debug for RootPasswordVariable {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(crate::secrets::HIDDEN)
+    }
 }
 
 impl AuthConfig {
@@ -120,6 +148,7 @@ impl AuthConfig {
             bcrypt_cost: settings.uint("bcrypt-cost"),
             token_ttl: Duration::from_secs(settings.uint("auth-token-ttl")),
             root_password_file: settings.path("root-password-file"),
+            root_password: None,
         }
     }
 }

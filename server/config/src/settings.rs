@@ -3,6 +3,7 @@
 use crate::{
     flag::Flag,
     gates::FeatureGates,
+    port::Port,
     table,
     url::Url,
     value::{Value, ValueError},
@@ -19,8 +20,8 @@ use std::{
 pub(super) struct Settings {
     values: HashMap<&'static str, Value>,
     given: BTreeSet<&'static str>,
-    /// Where `client-cert-auth` is set for clients, perhaps without being read.
-    pub(super) ignored_cert_auth: Option<String>,
+    /// Where `client-cert-auth` is set, perhaps without being read.
+    pub(super) cert_auth_mentions: Vec<(Port, String)>,
 }
 
 const IN_TABLE: &str = "only flags of the table are looked up";
@@ -36,7 +37,11 @@ impl Settings {
     /// The default settings of `flags`.
     pub(super) fn defaults_of(flags: impl Iterator<Item = &'static Flag>) -> Self {
         let default = |flag: &'static Flag| (flag.name, Settings::default_of(flag));
-        Settings { values: flags.map(default).collect(), given: BTreeSet::new(), ignored_cert_auth: None }
+        Settings {
+            values: flags.map(default).collect(),
+            given: BTreeSet::new(),
+            cert_auth_mentions: Vec::new(),
+        }
     }
 
     /// Parses `text` and sets the flag to it. After an error the flag keeps its value.

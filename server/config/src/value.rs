@@ -30,6 +30,9 @@ pub enum ValueError {
     /// An invalid URL.
     #[error("{0}")]
     Url(#[from] MemberUrlError),
+    /// `null` is listed as an origin.
+    #[error("any web page can take the origin null; serve the page over HTTP, and list that origin")]
+    NullOrigin,
     /// The value is not one of the flag's choices.
     #[error("invalid value")]
     UnknownChoice,
@@ -70,7 +73,10 @@ impl Value {
             Kind::Urls => urls(text, current)?,
             Kind::Origins if text.is_empty() && current.is_none() => Value::List(Vec::new()),
             Kind::Origins if text == "*" => Value::List(vec!["*".to_owned()]),
-            Kind::Origins => Value::List(parse_urls(text)?.iter().map(ToString::to_string).collect()),
+            Kind::Origins => {
+                let origins = text.split(',').map(origin).collect::<Result<BTreeSet<_>, _>>()?;
+                Value::List(origins.into_iter().collect())
+            }
             Kind::Choice(choices) if choices.contains(&text) => Value::Text(text.to_owned()),
             Kind::Choice(_) => return Err(ValueError::UnknownChoice),
             // The empty string is valid only as the default.
@@ -84,6 +90,30 @@ impl Value {
 fn split(text: &str) -> impl Iterator<Item = String> + '_ {
     // As in etcd, the empty string is an empty list, but an empty item between commas is kept.
     text.split(',').filter(move |_| !text.is_empty()).map(str::to_owned)
+}
+
+/// Parses an origin as etcd takes it, or as a browser sends it: without the default port, or with the scheme of
+/// an extension or an app. The slash that an address bar adds is dropped.
+fn origin(text: &str) -> Result<String, ValueError> {
+    let error = match text.parse::<Url>() {
+        Ok(url) => return Ok(url.to_string()),
+        Err(error) => error,
+    };
+    let text = text.trim().to_ascii_lowercase();
+    let text = text.strip_suffix('/').unwrap_or(&text);
+    // An origin is compared as a whole, so one with a path or a wildcard would never match.
+    let is_authority = |rest: &str| !rest.is_empty() && !rest.contains(['/', '?', '#', '@', '*', ' ']);
+    let default_port = match text.split_once("://") {
+        Some(("http", rest)) if is_authority(rest) => 80,
+        Some(("https", rest)) if is_authority(rest) => 443,
+        Some((scheme, rest)) if is_authority(rest) && !scheme.is_empty() => {
+            return Ok(text.to_owned());
+        }
+        _ if text == "null" => return Err(ValueError::NullOrigin),
+        _ => return Err(error.into()),
+    };
+    let url = text.parse::<Url>().or_else(|_| format!("{text}:{default_port}").parse());
+    url.map(|url| url.to_string()).map_err(|_| error.into())
 }
 
 /// The empty string leaves the URLs unchanged: etcd treats it as unset.

@@ -67,6 +67,12 @@ pub enum Error {
     /// instead.
     #[error("etcdserver: the role would keep its earlier permission on this range; {0}")]
     PermissionKept(String),
+    /// A password is set for a user that was added without one. etcd reports success instead, and sets none.
+    #[error(
+        "etcdserver: the user was added with --no-password, and cannot get one; delete the user and add it again, \
+         for root while authentication is disabled"
+    )]
+    PasswordlessUser,
     /// The password cannot be hashed.
     #[error(transparent)]
     Password(#[from] PasswordError),
@@ -281,7 +287,7 @@ impl Error {
             TooManyLearners | CertificateNotForwarded | V2(_) | V2NotEnabled | V2Unsupported(_) => {
                 ErrorKind::FailedPrecondition
             }
-            ClusterVersionUnavailable | DowngradeInProgress | PermissionKept(_) => {
+            ClusterVersionUnavailable | DowngradeInProgress | PermissionKept(_) | PasswordlessUser => {
                 ErrorKind::FailedPrecondition
             }
             NoLeader | Stopped | Unhealthy | LoginEnded | V2SupportUnknown(_) => ErrorKind::Unavailable,

@@ -1,7 +1,7 @@
 //! The listener for peers: raft's own paths go to the transport, the rest to plain HTTP.
 
-use super::{Http, PeerCertificates, Text, internal};
-use hyper::{Request, body::Incoming};
+use super::{Http, PeerCertificates, internal, peer_certificate::Verdict};
+use hyper::{Request, Response, body::Incoming};
 use oxetcd_node::{
     RestoreAgreement,
     peer_routes::{AUTOPILOT, LEASE_RENEW, RESTORE},
@@ -29,11 +29,32 @@ impl Handler for PeerHttp {
         _: Option<Account>,
     ) -> ResponseFuture {
         // Raft's routes need these checks too: one CA often signs the certificates of members and browsers.
-        let by_certificate =
-            || self.certificates.refusal(&self.http.member, &request).map(Text::into_response);
-        if let Some(response) = self.http.access.intercept(&request).or_else(by_certificate) {
-            return Drained::serve(request, |_| boxed(async { response }));
+        if let Some(response) = self.http.access.intercept(&request) {
+            return respond(request, response);
         }
+        match self.certificates.judge(&self.http.member, &request) {
+            Verdict::Admitted => self.route(request, remote),
+            Verdict::Refused(refusal) => respond(request, refusal.into_response()),
+            Verdict::DependsOnAddress(claim) => {
+                let this = self.clone();
+                Box::pin(async move {
+                    let response = match this.certificates.refusal_by_address(claim, remote).await {
+                        Some(refusal) => respond(request, refusal.into_response()),
+                        None => this.route(request, remote),
+                    };
+                    response.await
+                })
+            }
+        }
+    }
+
+    fn policy(self: &Arc<Self>) -> Policy {
+        Policy::unbudgeted("peer")
+    }
+}
+
+impl PeerHttp {
+    fn route(&self, request: Request<Incoming>, remote: Remote) -> ResponseFuture {
         let path = request.uri().path();
         if path == "/raft" || path.starts_with("/raft/") {
             let peers = self.http.member.cluster().transport().clone();
@@ -57,8 +78,8 @@ impl Handler for PeerHttp {
             }
         })
     }
+}
 
-    fn policy(self: &Arc<Self>) -> Policy {
-        Policy::unbudgeted("peer")
-    }
+fn respond(request: Request<Incoming>, response: Response<tonic::body::Body>) -> ResponseFuture {
+    Drained::serve(request, |_| boxed(async { response }))
 }

@@ -1,11 +1,11 @@
-//! `--root-password-file`: enables auth before the member serves its first client.
+//! `--root-password-file` and `ETCD_ROOT_PASSWORD`: enable auth before the member serves its first client.
 
 use crate::Error;
 use oxetcd_api::etcdserverpb::{
     AuthEnableRequest, AuthRoleAddRequest, AuthUserAddRequest, AuthUserChangePasswordRequest,
     AuthUserDeleteRequest, AuthUserGrantRoleRequest,
 };
-use oxetcd_config::Config;
+use oxetcd_config::{Config, RootPasswordVariable};
 use oxetcd_gotext::text::{decode, only_line};
 use oxetcd_node::{Context, Node};
 use std::{io, time::Duration};
@@ -16,17 +16,19 @@ const ROOT: &str = "root";
 const MAX_PASSWORD_BYTES: usize = 72;
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// The content of the password file.
+/// The content of the password file or variable.
 pub(crate) enum RootPassword {
     Usable(String),
-    /// Earlier releases accepted the file, so the error is fatal only if authentication is disabled.
+    /// Earlier releases started with this setting, so the error is fatal only if authentication is disabled.
     Malformed(Error),
 }
 
-/// The password in the file; `None` without the flag. `warn` is told of characters that are probably not
+/// The password in the file, or else in the variable, if there is one. `warn` is told of characters that are probably not
 /// meant to be in it.
 pub(crate) fn read_password(config: &Config, warn: impl FnOnce(&str)) -> Result<Option<RootPassword>, Error> {
-    let Some(path) = &config.auth.root_password_file else { return Ok(None) };
+    let Some(path) = &config.auth.root_password_file else {
+        return Ok(config.auth.root_password.as_ref().map(password_in_variable));
+    };
     let error = |source| Error::RootPassword { path: path.to_owned(), source };
     let bytes = oxetcd_gotext::input::Limit::Settings.read_file(path).map_err(error)?;
     let password = match password_in(&bytes) {
@@ -42,6 +44,13 @@ pub(crate) fn read_password(config: &Config, warn: impl FnOnce(&str)) -> Result<
         );
     }
     Ok(Some(RootPassword::Usable(password)))
+}
+
+fn password_in_variable(variable: &RootPasswordVariable) -> RootPassword {
+    match password_in(variable.expose().as_bytes()) {
+        Ok(password) => RootPassword::Usable(password),
+        Err(_) => RootPassword::Malformed(Error::RootPasswordVariable),
+    }
 }
 
 /// Whether earlier releases, which took all but the final line breaks as the password, started with this
@@ -68,10 +77,10 @@ fn password_in(bytes: &[u8]) -> io::Result<String> {
 pub(super) async fn enable_users(node: &Node, password: &str) {
     while !node.users().is_enabled() {
         match try_enable(node, password).await {
-            Ok(()) => tracing::info!("enabled authentication with --root-password-file"),
+            Ok(()) => tracing::info!("enabled authentication with the given root password"),
             Err(_) if node.users().is_enabled() => {}
             Err(error) => {
-                tracing::warn!(%error, "failed to enable authentication with --root-password-file");
+                tracing::warn!(%error, "failed to enable authentication with the given root password");
                 tokio::time::sleep(RETRY_DELAY).await;
             }
         }
@@ -82,8 +91,7 @@ async fn try_enable(node: &Node, password: &str) -> Result<(), oxetcd_node::Erro
     let users = node.users();
     let context = &Context::default();
     if users.is_passwordless(ROOT) {
-        // Recreates a passwordless root: changing its password would succeed without effect, and lock the
-        // operator out.
+        // Recreates a passwordless root: it cannot get a password.
         users.user_delete(context, AuthUserDeleteRequest { name: ROOT.into() }).await?;
     }
     let add = AuthUserAddRequest { name: ROOT.into(), password: password.into(), ..Default::default() };

@@ -9,6 +9,7 @@ mod late;
 mod lowering;
 mod matrix;
 mod own_rights;
+mod passwords;
 pub(crate) mod pki;
 mod promotion;
 mod races;

@@ -45,9 +45,9 @@ fn valid_config_passes_as_file_and_as_flags() {
         let (notes, rest): (Vec<_>, Vec<_>) =
             exit.stdout.lines().partition(|line| line.starts_with("note: "));
         assert_eq!(rest, ["a member can start with this configuration"]);
-        assert!(
-            matches!(notes[..], [origins, hosts] if origins.contains("--cors") && hosts.contains("--host-whitelist"))
-        );
+        assert!(matches!(notes[..], [origins, hosts, logins] if origins.contains("--cors")
+                && hosts.contains("--host-whitelist")
+                && logins.contains("empty password")));
     }
     assert!(!fs::exists(data).unwrap_or(true), "a check makes no folder");
 }

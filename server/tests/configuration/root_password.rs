@@ -50,7 +50,7 @@ async fn auth_is_enabled_before_serving_and_password_is_set_once() {
         cluster.restart(0).await;
         assert_protected(&cluster.member(0).url(), "secret").await;
     }
-    assert!(cluster.member(0).log().contains("ignored a malformed password file"));
+    assert!(cluster.member(0).log().contains("ignored a malformed root password"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -114,6 +114,13 @@ impl<'a> Pair<'a> {
                 if database.is_some() && is_cached_hash(call, named, compactions) {
                     return Ok(None);
                 }
+                // Ours refuses an empty password, and a new one for a user who has none: see docs/differences.md.
+                if call.method.name() == "Authenticate" && !call.request.has_field_by_name("password") {
+                    return Ok(None);
+                }
+                if call.method.name() == "UserAdd" {
+                    call.request.clear_field_by_name("options");
+                }
                 if call.method.name() == "Compact" {
                     // A compaction at revision 0 would make etcd's HashKV differ: see docs/differences.md.
                     if !call.request.has_field_by_name("revision") {

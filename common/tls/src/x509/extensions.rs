@@ -71,7 +71,7 @@ impl Extensions {
         Ok(extensions)
     }
 
-    pub(super) fn allow(&self, purpose: Purpose) -> bool {
+    pub(crate) fn allow(&self, purpose: Purpose) -> bool {
         let wanted = match purpose {
             Purpose::Client => CLIENT_AUTH,
             Purpose::Server => SERVER_AUTH,

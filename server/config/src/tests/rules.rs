@@ -290,16 +290,20 @@ fn client_cert_auth_that_would_admit_strangers_is_refused() {
     let problem =
         |loaded: Result<Config, crate::Exit>| loaded.err().map(|exit| reason(&exit)).unwrap_or_default();
     let pair = "--cert-file=c --key-file=k";
+    let peers = |urls: &str| {
+        let files = "--peer-cert-file=c --peer-key-file=k --peer-trusted-ca-file=ca";
+        format!("--listen-peer-urls={urls} --peer-client-cert-auth {files}")
+    };
     for (urls, flags, expected) in [
         (
             "http://10.0.0.1:1",
             format!("{pair} --client-cert-auth --trusted-ca-file=ca"),
-            "no listener checks",
+            "checks no certificates",
         ),
         (
             "https://10.0.0.1:1",
             "--auto-tls --client-cert-auth --trusted-ca-file=ca".into(),
-            "no listener checks",
+            "checks no certificates",
         ),
         ("https://127.0.0.1:1", format!("{pair} --client-cert-auth"), "needs --trusted-ca-file"),
         (
@@ -307,6 +311,14 @@ fn client_cert_auth_that_would_admit_strangers_is_refused() {
             "--listen-peer-urls=https://10.0.0.1:2 --peer-client-cert-auth".into(),
             "needs --peer-trusted",
         ),
+        (
+            "https://127.0.0.1:1,http://10.0.0.1:2",
+            format!("{pair} --client-cert-auth --trusted-ca-file=ca"),
+            "connect to http://10.0.0.1:2",
+        ),
+        ("http://127.0.0.1:1", peers("http://0.0.0.0:2"), "remove --peer-client-cert-auth"),
+        ("http://127.0.0.1:1", peers("https://10.0.0.1:2,http://10.0.0.1:3"), "connect to http://10.0.0.1:3"),
+        ("http://127.0.0.1:1", peers("https://10.0.0.1:2,http://127.0.0.1:3"), ""),
         ("http://127.0.0.1:1,unix://a:1", "--client-cert-auth".into(), ""),
         (
             "https://10.0.0.1:1,http://10.0.0.1:1",
@@ -342,6 +354,40 @@ fn client_cert_auth_that_would_admit_strangers_is_refused() {
     assert!(problem(load(&[&flag, "--client-cert-auth"], &[])).contains("beside a configuration file"));
     assert!(problem(load(&[&flag], &["ETCD_CLIENT_CERT_AUTH=true"])).contains("beside a configuration file"));
     assert_eq!(problem(load(&[&flag], &["ETCD_CLIENT_CERT_AUTH=false"])), "");
+
+    let open = "listen-peer-urls: http://10.0.0.1:1\n";
+    assert!(problem(load_file(&format!("{open}peer-client-cert-auth: true"))).contains(":2 has no effect"));
+    std::fs::write(&file, open).unwrap();
+    assert!(problem(load(&[&flag], &["ETCD_PEER_CLIENT_CERT_AUTH=1"])).contains("peer-transport-security"));
+}
+
+#[test]
+fn cors_takes_origins_as_browsers_send_them() {
+    let flag =
+        "--cors=https://a.example,http://[::1],http://b.example:81/,chrome-extension://abc,http://c:80";
+    let expected = [
+        "chrome-extension://abc",
+        "http://[::1]:80",
+        "http://b.example:81",
+        "http://c:80",
+        "https://a.example:443",
+    ];
+    assert_eq!(Vec::from_iter(load(&[flag], &[]).unwrap().listen.cors), expected);
+    for origin in ["null", "a.example", "https://*.example", "https://a.example/page", "http://a:b"] {
+        assert!(load(&[&format!("--cors={origin}")], &[]).is_err(), "{origin}");
+    }
+}
+
+#[test]
+fn a_root_password_is_not_ignored_beside_a_file() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, "name: m").unwrap();
+    let flag = format!("--config-file={}", file.path().display());
+    let config = load(&[&flag], &["ETCD_ROOT_PASSWORD=hush", "ETCD_ROOT_PASSWORD_FILE=/password"]).unwrap();
+    assert!(!format!("{config:?}").contains("hush"));
+    assert_eq!(config.auth.root_password_file, Some("/password".into()));
+    assert_eq!(config.auth.root_password.unwrap().expose(), "hush");
+    assert!(load(&[], &["ETCD_ROOT_PASSWORD="]).unwrap().auth.root_password.is_none());
 }
 
 #[test]

@@ -7,7 +7,7 @@ mod cert_auth;
 mod scalar;
 mod syntax;
 
-pub(super) use cert_auth::line_of_client_cert_auth;
+pub(super) use cert_auth::line_of_cert_auth;
 pub(super) use scalar::{Scalar, Type};
 
 use libyaml_safer::EventData;

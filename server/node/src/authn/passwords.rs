@@ -62,11 +62,16 @@ impl Passwords {
         Sha256::new().chain_update(self.key).chain_update(inner).finalize().into()
     }
 
-    /// Whether `password` matches `hash`, the stored hash of `user`.
+    /// Whether `password` matches `hash`, the stored hash of `user`. An empty password matches no hash, because
+    /// anybody could give it.
     ///
     /// # Errors
     /// If the member is stopping or the queue is full.
     pub(crate) async fn verify(&self, user: &str, password: &str, hash: Vec<u8>) -> Result<bool, Error> {
+        // To bcrypt, a password of zero bytes is the same as the empty one.
+        if password.bytes().take(password::MAX_BYTES).all(|byte| byte == 0) {
+            return Ok(false);
+        }
         let digest = self.digest(password);
         if self.is_cached(user, &hash, &digest) {
             return Ok(true);

@@ -26,6 +26,8 @@ pub(crate) struct Authorizer {
     database: Arc<Database>,
     log: Arc<LogClient>,
     redirection: Arc<Redirection>,
+    /// Whether the member has `ETCD_ROOT_PASSWORD`, as it has under Bitnami's setup script.
+    pub(super) expects_setup_script: bool,
 }
 
 impl Authorizer {
@@ -35,8 +37,9 @@ impl Authorizer {
         database: Arc<Database>,
         log: Arc<LogClient>,
         redirection: Arc<Redirection>,
+        expects_setup_script: bool,
     ) -> Self {
-        Authorizer { logins: Arc::new(logins), clock, database, log, redirection }
+        Authorizer { logins: Arc::new(logins), clock, database, log, redirection, expects_setup_script }
     }
 
     /// The state machine, which has the users and their permissions.

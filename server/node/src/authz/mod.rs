@@ -8,6 +8,7 @@ mod credentials;
 mod identify;
 mod login;
 mod precheck;
+mod setup_script;
 
 pub use context::Context;
 pub use credentials::Credentials;

@@ -30,7 +30,9 @@ pub struct Cluster<'a> {
 impl<'a> Cluster<'a> {
     /// Lists the members for a client, which must be authenticated.
     pub async fn list(self, context: &Context, linearizable: bool) -> Result<Vec<Member>, Error> {
-        context.require_user(self.authorizer).await?;
+        if !self.authorizer.may_be_setup_script(context) {
+            context.require_user(self.authorizer).await?;
+        }
         if linearizable {
             context.read_barrier(self.authorizer).await?;
         }

@@ -44,8 +44,6 @@ macro_rules! proposed {
 
 impl Users<'_> {
     proposed! {
-        /// Enables auth. A user `root` with the root role must exist.
-        auth_enable(AuthEnableRequest) -> AuthEnableResponse, auth_enable;
         /// Disables auth.
         auth_disable(AuthDisableRequest) -> AuthDisableResponse, auth_disable;
         /// Lists a user's roles.
@@ -54,8 +52,6 @@ impl Users<'_> {
         user_list(AuthUserListRequest) -> AuthUserListResponse, auth_user_list, Names => users;
         /// Deletes a user and invalidates its tokens.
         user_delete(AuthUserDeleteRequest) -> AuthUserDeleteResponse, auth_user_delete;
-        /// Grants a role to a user.
-        user_grant_role(AuthUserGrantRoleRequest) -> AuthUserGrantRoleResponse, auth_user_grant_role;
         /// Revokes a role from a user.
         user_revoke_role(AuthUserRevokeRoleRequest) -> AuthUserRevokeRoleResponse, auth_user_revoke_role;
         /// Lists a role's permissions.
@@ -67,6 +63,30 @@ impl Users<'_> {
         /// Revokes a permission from a role.
         role_revoke_permission(AuthRoleRevokePermissionRequest) -> AuthRoleRevokePermissionResponse,
             auth_role_revoke_permission;
+    }
+
+    /// Enables auth. A user `root` with the root role must exist.
+    pub async fn auth_enable(
+        self,
+        context: &Context,
+        request: pb::AuthEnableRequest,
+    ) -> Result<pb::AuthEnableResponse, Error> {
+        if !self.authorizer.is_ahead_of_setup_script(context).await? {
+            self.propose(context, entry!(auth_enable: request)).await?;
+        }
+        Ok(pb::AuthEnableResponse { header: self.writes.complete_header(None) })
+    }
+
+    /// Grants a role to a user.
+    pub async fn user_grant_role(
+        self,
+        context: &Context,
+        request: pb::AuthUserGrantRoleRequest,
+    ) -> Result<pb::AuthUserGrantRoleResponse, Error> {
+        if !self.authorizer.repeats_root_role(context, &request).await? {
+            self.propose(context, entry!(auth_user_grant_role: request)).await?;
+        }
+        Ok(pb::AuthUserGrantRoleResponse { header: self.writes.complete_header(None) })
     }
 
     /// Returns whether auth is enabled, and the auth revision.
@@ -119,6 +139,9 @@ impl Users<'_> {
         mut request: pb::AuthUserAddRequest,
     ) -> Result<pb::AuthUserAddResponse, Error> {
         check_length("user", &request.name)?;
+        if self.authorizer.repeats_root_user(context, &request).await? {
+            return Ok(pb::AuthUserAddResponse { header: self.writes.complete_header(None) });
+        }
         let password = std::mem::take(&mut request.password);
         if !request.options.is_some_and(|options| options.no_password) {
             request.hashed_password = self.hash(context, password).await?;
@@ -127,12 +150,18 @@ impl Users<'_> {
         Ok(pb::AuthUserAddResponse { header: self.writes.complete_header(None) })
     }
 
-    /// Changes a user's password and invalidates its tokens.
+    /// Changes a user's password and invalidates its tokens. Fails for a user that cannot have a password.
     pub async fn user_change_password(
         self,
         context: &Context,
         mut request: pb::AuthUserChangePasswordRequest,
     ) -> Result<pb::AuthUserChangePasswordResponse, Error> {
+        // Refused before it is proposed, because members that run etcd would apply the entry.
+        context.read_barrier(self.authorizer).await?;
+        if self.is_passwordless(&request.name) {
+            context.require_admin(self.authorizer).await?;
+            return Err(Error::PasswordlessUser);
+        }
         if !request.password.is_empty() {
             request.hashed_password = self.hash(context, std::mem::take(&mut request.password)).await?;
         }
@@ -224,6 +253,11 @@ impl Users<'_> {
     pub fn is_restricted(self, name: &str) -> bool {
         self.authorizer.machine().auth().may_administer(&Caller::new(name, 0))
             == Err(AuthError::PermissionDenied)
+    }
+
+    /// Whether auth is disabled, or a user of this name has the root role.
+    pub fn is_unrestricted(self, name: &str) -> bool {
+        self.is_admin(&Caller::new(name, 0))
     }
 
     /// Whether `user` may write `key`.

@@ -142,8 +142,14 @@ impl Components {
         cluster.sync_peers();
 
         let redirection = health.redirection();
-        let authorizer =
-            Arc::new(Authorizer::new(logins, clock, database.clone(), log.clone(), redirection.clone()));
+        let authorizer = Arc::new(Authorizer::new(
+            logins,
+            clock,
+            database.clone(),
+            log.clone(),
+            redirection.clone(),
+            config.auth.root_password.is_some(),
+        ));
         Ok(Components {
             first_v2_write: FirstV2Write::of(config),
             leases: Arc::new(LeaseManager::new(

@@ -3,6 +3,7 @@
 mod config_file;
 mod hostile;
 mod listeners;
+mod peers;
 mod programs;
 mod refusals;
 mod reload;
