@@ -28,6 +28,8 @@ const MAX_ROUNDS: usize = 9;
 const FIRST_PAUSE: Duration = Duration::from_millis(25);
 /// The longest backoff.
 const MAX_PAUSE: Duration = Duration::from_secs(1);
+/// The pause after a refusal by a rate. The member has delayed the refusal already.
+const RATE_PAUSE: Duration = Duration::from_millis(100);
 /// The most token renewals in one call.
 const MAX_RENEWALS: usize = 3;
 /// The version of etcd's API that we speak.
@@ -76,6 +78,26 @@ impl Client {
             tracing::warn!(method, attempt = 0, error, "retrying of unary invoker failed");
         }
         result
+    }
+
+    /// Whether a client [for batches](Client::for_batches) repeats a call that has ended with `error`. Waits
+    /// before it says so. `timeouts` counts the timeouts of that call.
+    pub(crate) async fn repeats_in_batch(&self, error: &Error, retry: Retry, timeouts: &mut usize) -> bool {
+        if !self.options.is_batch {
+            return false;
+        }
+        if error.exceeds_rate() {
+            tokio::time::sleep(RATE_PAUSE).await;
+            return true;
+        }
+        *timeouts += 1;
+        let balancer = &self.inner.balancer;
+        let has_alternative =
+            || balancer.pick_now(&Excluded::default()).is_some_and(|next| !next.owes_answer());
+        *error == Error::DeadlineExceeded
+            && retry == Retry::Safe
+            && *timeouts < balancer.len()
+            && has_alternative()
     }
 
     /// Runs a call on the client's runtime, until `deadline` at the latest.
@@ -166,7 +188,16 @@ impl Client {
             if let Some(at) = deadline {
                 message.set_timeout(at.saturating_duration_since(Instant::now()));
             }
-            let status = match send(picked.channel.clone(), message).await {
+            // Set beforehand, because a timeout drops this future.
+            if self.options.is_batch {
+                picked.set_owes_answer(true);
+            }
+            let outcome = send(picked.channel.clone(), message).await;
+            let is_unanswered = |status: &Status| status.code() == Code::Unavailable || timed_out(status);
+            if self.options.is_batch && !outcome.as_ref().is_err_and(is_unanswered) {
+                picked.set_owes_answer(false);
+            }
+            let status = match outcome {
                 Ok(response) => return Ok(response.into_inner()),
                 Err(status) => status,
             };

@@ -125,6 +125,25 @@ impl Client {
         Client { options, ..self.clone() }
     }
 
+    /// A clone for a job of many calls, which should end late rather than fail halfway.
+    ///
+    /// * A call that a limit on a rate refuses is repeated until it passes. Each attempt has its own timeout.
+    /// * A member that has failed to answer is avoided while another is connected, so it costs the job one wait.
+    ///   An idempotent call that has timed out there is repeated at another member.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_batches(&self) -> Self {
+        let options = CallOptions { is_batch: true, ..self.options };
+        Client { options, ..self.clone() }
+    }
+
+    /// The endpoints that a client [for batches](Client::for_batches) does not avoid; all, if it avoids all.
+    #[doc(hidden)]
+    pub fn responsive_endpoints(&self) -> Vec<String> {
+        let responsive = self.inner.balancer.responsive_endpoints();
+        if responsive.is_empty() { self.endpoints() } else { responsive }
+    }
+
     /// A clone whose calls send `token`, which is never renewed. For proxies that call on behalf of others.
     #[must_use]
     pub fn with_token(&self, token: AsciiMetadataValue) -> Self {

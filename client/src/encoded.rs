@@ -10,9 +10,10 @@ use http::uri::PathAndQuery;
 use prost::{EncodeError, Message};
 use std::sync::Arc;
 use tonic::{
-    Status,
+    Request, Status,
     client::Grpc,
     codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder},
+    transport::Channel,
 };
 
 impl Client {
@@ -59,14 +60,20 @@ impl Client {
             let uri = &uri;
             let limit = self.inner.config.max_receive_bytes;
             let limit = limit.min(self.options.max_receive_bytes.unwrap_or(limit));
-            self.unary(path, retry, request, |channel, request| async move {
+            let send = |channel: Channel, request: Request<AnyRequest>| async move {
                 let mut grpc = Grpc::new(channel).max_decoding_message_size(limit);
                 grpc.ready()
                     .await
                     .map_err(|error| Status::unknown(format!("Service was not ready: {error}")))?;
                 grpc.unary(request, uri.clone(), EncodeOnly).await
-            })
-            .await
+            };
+            let mut timeouts = 0;
+            loop {
+                match self.unary(path, retry, request.clone(), send).await {
+                    Err(error) if self.repeats_in_batch(&error, retry, &mut timeouts).await => {}
+                    result => return result,
+                }
+            }
         })
     }
 }

@@ -12,6 +12,9 @@ const RESPONSE_TOO_LARGE: &str = "grpc: received message larger than max";
 /// How the message of a request above the sender's size limit begins.
 pub(crate) const REQUEST_TOO_LARGE: &str = "trying to send message larger than max";
 
+/// How oxetcd's refusal by a limit of a user or a prefix begins.
+const LIMIT_EXCEEDED: &str = "etcdserver: limit exceeded: ";
+
 /// Why a call failed.
 ///
 /// Its text is what etcd's own tools print: the bare message of an error that etcd defines,
@@ -112,6 +115,21 @@ impl Error {
     #[doc(hidden)]
     pub fn exceeds_send_limit(&self) -> bool {
         matches!(self, Error::Rpc { message, .. } if message.trim_start_matches("grpc: ").starts_with(REQUEST_TOO_LARGE))
+    }
+
+    /// The name of the limit that has refused the request, such as `keys`. A suspension is not counted.
+    #[doc(hidden)]
+    pub fn exceeded_limit(&self) -> Option<&str> {
+        let (Error::Rpc { message, .. } | Error::WatchCanceled(message)) = self else { return None };
+        let (_, reason) = message.split_once(LIMIT_EXCEEDED)?;
+        let (name, max) = reason.rsplit_once(" has ")?.1.split_once('=')?;
+        (!max.ends_with("suspended")).then_some(name)
+    }
+
+    /// Whether a limit on a rate has refused the request, which will therefore pass later.
+    #[doc(hidden)]
+    pub fn exceeds_rate(&self) -> bool {
+        matches!(self.exceeded_limit(), Some("requests" | "write-bytes"))
     }
 
     /// Whether this is [`Error::Etcd`] of that kind.

@@ -20,6 +20,8 @@ pub(crate) struct CallOptions {
     /// How long to wait for a connection, unless `limit` expires first.
     pub(crate) connect_timeout: Option<Duration>,
     pub(crate) require_leader: bool,
+    /// See [`Client::for_batches`](crate::Client::for_batches).
+    pub(crate) is_batch: bool,
     /// A lower limit than the configured one for the response to a unary call. The caller then asks for less.
     pub(crate) max_receive_bytes: Option<usize>,
 }

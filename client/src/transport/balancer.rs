@@ -43,6 +43,15 @@ impl Picked {
         excluded.contains(&self.slot)
     }
 
+    /// Sets whether the member owes an answer. While it does, calls prefer the other members.
+    pub(crate) fn set_owes_answer(&self, owes_answer: bool) {
+        self.slot.owes_answer.store(owes_answer, Ordering::Relaxed);
+    }
+
+    pub(crate) fn owes_answer(&self) -> bool {
+        self.slot.owes_answer.load(Ordering::Relaxed)
+    }
+
     /// Reports that this connection has closed.
     pub(crate) fn lost(&self) {
         self.slot.lost(self.generation);
@@ -128,6 +137,13 @@ impl Balancer {
         self.slots().iter().map(|slot| slot.endpoint().as_str().to_owned()).collect()
     }
 
+    /// The addresses of the members that owe no answer.
+    pub(crate) fn responsive_endpoints(&self) -> Vec<String> {
+        let slots = self.slots();
+        let responsive = slots.iter().filter(|slot| !slot.owes_answer.load(Ordering::Relaxed));
+        responsive.map(|slot| slot.endpoint().as_str().to_owned()).collect()
+    }
+
     /// Waits for a connection; forever, if no member is up. Cancel-safe.
     pub(crate) async fn pick(&self) -> Picked {
         loop {
@@ -194,8 +210,12 @@ impl Balancer {
         let slots = self.slots();
         let in_turn = (0..slots.len()).map(|offset| &slots[start.wrapping_add(offset) % slots.len()]);
         for slot in in_turn.filter(|slot| !excluded.contains(slot)) {
+            let is_better = found
+                .picked
+                .as_ref()
+                .is_none_or(|picked| picked.owes_answer() && !slot.owes_answer.load(Ordering::Relaxed));
             match slot.offer(now) {
-                Offer::Ready(channel, generation) if found.picked.is_none() => {
+                Offer::Ready(channel, generation) if is_better => {
                     self.has_connected.store(true, Ordering::Relaxed);
                     found.picked = Some(Picked { channel, slot: slot.clone(), generation });
                 }

@@ -19,7 +19,7 @@ use oxetcd_gotext::url::Parts;
 use oxetcd_transport::client::Corked;
 use std::{
     future, io,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError, atomic::AtomicBool},
     time::Duration,
 };
 use tokio::{sync::Notify, time::Instant};
@@ -39,6 +39,8 @@ pub(crate) struct Slot {
     channel_template: TonicEndpoint,
     pings: Option<Pings>,
     state: Mutex<State>,
+    /// Whether a call of a batch job has gone here without an answer so far.
+    pub(super) owes_answer: AtomicBool,
 }
 
 struct State {
@@ -83,6 +85,7 @@ impl Slot {
             channel_template: template,
             pings: Pings::of(config),
             state: Mutex::new(state),
+            owes_answer: AtomicBool::new(false),
         }
     }
 
