@@ -1,11 +1,22 @@
 //! `GET /timeline`: times are right or unknown, through restarts, outages and replaced data.
 
 use crate::{
-    harness::{ask, cluster::Cluster},
+    harness::{ask, cluster::Cluster, network::Fault},
     support::{Server, http, http_get, wait_until},
 };
+use futures::future::join_all;
+use oxetcd_api::etcdserverpb::PutRequest;
+use oxetcd_grpc::etcdserverpb::kv_client::KvClient;
+use oxetcd_testkit::relay::Relay;
 use serde_json::Value;
-use std::fs;
+use std::{
+    fs,
+    process::Command,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering::SeqCst},
+    },
+};
 
 fn timeline(endpoint: &str, query: &str) -> Value {
     let (status, body) = http_get(endpoint, &format!("/timeline?{query}"));
@@ -98,4 +109,66 @@ async fn a_member_that_catches_up_does_not_take_the_time_of_applying_for_that_of
     assert_eq!(time_of(&lagging, missed), None);
     assert_eq!(revision_at(&lagging, missed_ms + 3000), None);
     assert_eq!(revision_at(&healthy, missed_ms + 3000), Some(missed));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier"]
+async fn a_member_that_is_stopped_while_cut_off_claims_no_time_of_the_outage() {
+    let mut cluster = Cluster::start(3).await;
+    let leader = cluster.leader().await;
+    let follower = cluster.others(&[leader])[0];
+    let [healthy, cut_off] = [leader, follower].map(|index| cluster.member(index).client.to_string());
+    let (early, early_ms) = timed_write(&cut_off).await;
+
+    cluster.isolate(follower, Fault::Silent);
+    let (_, missed_ms) = timed_write(&healthy).await;
+    let outage_ms = missed_ms + 2500;
+    wait_until("the outage exceeds the tolerance", async || now_ms() > outage_ms).await;
+    cluster.member(follower).terminate().await;
+    cluster.heal();
+    cluster.restart(follower).await;
+
+    timed_write(&cut_off).await;
+    assert_eq!(time_of(&cut_off, early), Some(early_ms));
+    assert_eq!(revision_at(&cut_off, outage_ms), None);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier"]
+async fn history_asks_a_cut_off_member_for_times_at_most_once() {
+    /// Three times what one question about times can hold.
+    const CHANGES: usize = 1500;
+    let mut cluster = Cluster::start_steady(3, &[]).await;
+    let leader = cluster.leader().await;
+    let follower = cluster.others(&[leader])[0];
+    cluster.isolate(follower, Fault::Silent);
+    let healthy = cluster.member(leader).url();
+    let kv = KvClient::new(ask::connect(&healthy).await.expect("a connection"));
+    for _ in 0..CHANGES / 100 {
+        for put in join_all((0..100).map(async |_| kv.clone().put(PutRequest::new("key", "")).await)).await {
+            put.expect("a put");
+        }
+    }
+
+    let questions = Arc::new(AtomicUsize::new(0));
+    let counter = questions.clone();
+    let relay = Relay::start_on_thread(move |connection| {
+        let counter = counter.clone();
+        async move {
+            let (mut requests, mut responses) = connection.dial().await.expect("the member listens");
+            let mut start = [0; 13];
+            if requests.from.peek(&mut start).await.is_ok() && &start == b"GET /timeline" {
+                counter.fetch_add(1, SeqCst);
+            }
+            tokio::select! { () = requests.forward() => {}, () = responses.forward() => {} }
+        }
+    });
+    relay.set_target(cluster.member(follower).client);
+    let mut history = Command::new(oxetcd_testkit::beside("oxetcd-cli", "etcdctl"));
+    history.args(["--endpoints", &format!("{},{healthy}", relay.address()), "history", "key"]);
+    let output =
+        tokio::task::spawn_blocking(move || history.output()).await.expect("no panic").expect("it starts");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    assert_eq!(String::from_utf8_lossy(&output.stdout).lines().count(), CHANGES);
+    assert!(questions.load(SeqCst) <= 1, "{questions:?}");
 }
