@@ -61,8 +61,10 @@ impl Handler for Port {
                 })
             }
             (Speaks::Everything | Speaks::Grpc, true) => self.apis.rpc(request, remote, account),
-            // etcdctl knows only the gRPC addresses, and asks for times there.
-            (Speaks::Grpc, false) if request.uri().path() != timeline::PATH => {
+            // etcdctl knows only the gRPC addresses, and asks for times and limits there.
+            (Speaks::Grpc, false)
+                if ![timeline::PATH, oxetcd_sharing::report::LIMITS_PATH].contains(&request.uri().path()) =>
+            {
                 Drained::serve(request, |_| {
                     let text =
                         "only gRPC is spoken here: HTTP has addresses of its own (--listen-client-http-urls)";

@@ -7,7 +7,7 @@ use oxetcd_client::{
     internal::{Endpoint, http_exchange},
 };
 use oxetcd_gotext::words::one_line;
-use oxetcd_sharing::report::{self, Report};
+use oxetcd_sharing::report::Report;
 use tokio::time::Instant;
 
 /// Why a member has given no report.
@@ -33,7 +33,7 @@ pub enum ReportError {
     Token(#[from] http::Error),
 }
 
-/// Reads the report of the member at `url`.
+/// Reads a report of the member at `url`. `route` is one of the paths in [`oxetcd_sharing::report`], and a query.
 ///
 /// # Errors
 /// When it has given none by `deadline`.
@@ -41,10 +41,10 @@ pub async fn fetch(
     config: &Config,
     url: &str,
     token: Option<&str>,
-    query: &str,
+    route: &str,
     deadline: Instant,
 ) -> Result<Report, ReportError> {
-    let mut request = Request::get(format!("{}?{query}", report::PATH));
+    let mut request = Request::get(route);
     if let Some(token) = token.filter(|_| !config.would_expose_credentials(url)) {
         request = request.header("token", token);
     }

@@ -181,8 +181,11 @@ pub(super) struct Evidence {
     pub(super) probes: Vec<Probe>,
     /// In the order of time.
     pub(super) views: Vec<View>,
-    /// The members' reports of their clients and limits. Only oxetcd gives one, and only to root.
+    /// The members' reports of their clients and limits. Only oxetcd gives one. A user other than root gets only
+    /// its own limits.
     pub(super) clients: Vec<oxetcd_sharing::report::Report>,
+    /// The ids of the members that have not given their whole report, each with the reason.
+    pub(super) unreported: Vec<(u64, String)>,
     /// Only with `--move`.
     pub(super) survey: Option<Survey>,
     pub(super) login_error: Option<ReadError>,

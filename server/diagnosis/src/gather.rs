@@ -4,7 +4,7 @@
 
 use super::{
     checks::{self, Limits},
-    clients,
+    clients::{self, ReportError},
     evidence::{Evidence, Probe, ReadError, Reading, Sample, is_same_address, main_cluster, until},
     hashes::Scans,
     metrics::Metrics,
@@ -18,11 +18,11 @@ use oxetcd_client::{
     Client, Config, Connecting, Credentials, Stream, TlsConnector, TlsOptions, internal::Endpoint,
 };
 use oxetcd_gotext::{duration::GoDuration, hint, url::Parts};
-use oxetcd_sharing::report::WITH_LARGEST_PREFIX;
+use oxetcd_sharing::report::{LIMITS_PATH, PATH, Report as ClientReport, WITH_LARGEST_PREFIX};
 use oxetcd_tls::{ClientTls, Expiry, Protocol, TlsError};
 use std::{
     cell::RefCell,
-    collections::HashMap,
+    collections::{BTreeMap, HashMap},
     io,
     path::Path,
     sync::{Arc, OnceLock},
@@ -139,9 +139,11 @@ async fn gather(doctor: &Doctor<'_>) -> Result<Evidence, TlsError> {
     let probes = urls.into_iter().zip(first.into_iter().zip(last)).enumerate();
     let probes: Vec<_> =
         probes.map(|(at, (url, (first, last)))| Probe { url, is_given: at < given, first, last }).collect();
+    let (clients, unreported) = sampler.clients(&probes, cluster_id).await;
     let mut evidence = Evidence {
         survey: None,
-        clients: sampler.clients(&probes, cluster_id).await,
+        clients,
+        unreported,
         views: sampler.views(&probes, cluster_id).await,
         probes,
         login_error,
@@ -224,33 +226,46 @@ impl Sampler<'_> {
         views::read(clients, self.doctor.timeout).await
     }
 
-    /// The reports of this cluster's members, one for each.
+    /// The reports of this cluster's members, one for each, and the members whose whole report is missing.
     async fn clients(
         &self,
         probes: &[Probe],
         cluster_id: Option<u64>,
-    ) -> Vec<oxetcd_sharing::report::Report> {
-        let is_ours = |metrics: &Metrics| metrics.info("oxetcd_engine_info", "engine").is_some();
-        let urls: HashMap<_, _> = probes
-            .iter()
-            .filter(|probe| {
-                probe.last.cluster_id() == cluster_id && probe.last.metrics.as_ref().is_ok_and(is_ours)
-            })
-            .map(|probe| (probe.last.member_id(), &probe.url))
-            .collect();
-        let fetch = async |url: &String| {
+    ) -> (Vec<ClientReport>, Vec<(u64, String)>) {
+        let has_limits = |metrics: &Metrics| metrics.value("oxetcd_limits_malformed").is_some();
+        let mut urls: BTreeMap<u64, Vec<&str>> = BTreeMap::new();
+        for Probe { url, last, .. } in probes {
+            if let Some(id) = last.member_id()
+                && last.cluster_id() == cluster_id
+                && last.metrics.as_ref().is_ok_and(has_limits)
+            {
+                urls.entry(id).or_default().push(url);
+            }
+        }
+        let fetches = urls.iter().map(async |(id, urls)| {
+            let whole = self.report(urls, &format!("{PATH}?{WITH_LARGEST_PREFIX}")).await;
+            let unreported = whole.as_ref().err().map(|why| (*id, why.to_string()));
+            match whole {
+                Err(ReportError::Refused(_)) => (self.report(urls, LIMITS_PATH).await.ok(), unreported),
+                whole => (whole.ok(), unreported),
+            }
+        });
+        let (reports, unreported): (Vec<_>, Vec<_>) = join_all(fetches).await.into_iter().unzip();
+        (reports.into_iter().flatten().collect(), unreported.into_iter().flatten().collect())
+    }
+
+    /// Reads `route` at the first of one member's `urls` that has it. A URL for metrics does not.
+    async fn report(&self, urls: &[&str], route: &str) -> Result<ClientReport, ReportError> {
+        for url in urls {
             let token = self.token_for(url);
-            clients::fetch(
-                &self.doctor.client,
-                url,
-                token.as_deref(),
-                WITH_LARGEST_PREFIX,
-                self.doctor.deadline(),
-            )
-            .await
-            .ok()
-        };
-        join_all(urls.into_values().map(fetch)).await.into_iter().flatten().collect()
+            match clients::fetch(&self.doctor.client, url, token.as_deref(), route, self.doctor.deadline())
+                .await
+            {
+                Err(ReportError::Unsupported) => {}
+                fetched => return fetched,
+            }
+        }
+        Err(ReportError::Unsupported)
     }
 
     /// Samples `url`, and again after a login there if it may not know the token.

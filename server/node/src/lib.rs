@@ -52,8 +52,8 @@ pub use fatal::{
     MembershipError, SettingError,
 };
 pub use handles::{
-    Clients, Cluster, Encoded, Estimates, Keys, Leases, Maintenance, RangePages, Remainder, SnapshotStream,
-    Users, V2, WatchStream, Watches,
+    CallPurpose, Clients, Cluster, Encoded, Estimates, Keys, Leases, Maintenance, RangePages, Remainder,
+    SnapshotStream, Users, V2, WatchStream, Watches,
 };
 pub use handles::{LaterEvents, OnCreate, WatchStreamOptions};
 pub use lifecycle::{

@@ -14,7 +14,7 @@ use crate::{
 };
 use bytes::Bytes;
 use hyper::{Request, Response};
-use oxetcd_node::{CallUsage, Context, Credentials, Node, UserSlot};
+use oxetcd_node::{CallPurpose, CallUsage, Context, Credentials, Node, UserSlot};
 use oxetcd_transport::server::{
     Account, Remote, ResponseFuture, boxed, inflated, inflated_unary, is_compressed, timeout,
 };
@@ -26,6 +26,19 @@ use tonic::{Code, Status, body::Body};
 const KEEP_ALIVE: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
 const WATCH: &str = "/etcdserverpb.Watch/Watch";
 const OBSERVE: &str = "/v3electionpb.Election/Observe";
+
+/// The purpose of a call of the method at `path`.
+fn purpose_of(path: &str) -> CallPurpose {
+    const DATA_SERVICES: [&str; 5] =
+        ["/etcdserverpb.KV/", "/etcdserverpb.Lease/", "/etcdserverpb.Watch/", "/v3lockpb.", "/v3electionpb."];
+    if path == KEEP_ALIVE {
+        CallPurpose::Renewal
+    } else if DATA_SERVICES.iter().any(|service| path.starts_with(service)) {
+        CallPurpose::Data
+    } else {
+        CallPurpose::Administration
+    }
+}
 
 /// All gRPC services of a member.
 pub struct Dispatch {
@@ -113,7 +126,8 @@ impl Dispatch {
             let (message, mut outcome) = match memory.receive(body, limits.max_message_bytes()).await {
                 Ok(message) => {
                     // No wait may precede the read: an unread request fills its window outside the budget.
-                    let paced = this.node.clients().admit(&context).await.map_err(status::of);
+                    let paced =
+                        this.node.clients().admit(&context, purpose_of(path)).await.map_err(status::of);
                     call.received(1, message.len());
                     call.observe_message(&message);
                     let is_exempt = paced.is_err() && limited::is_exempt(&this.node, path, &message);
@@ -176,8 +190,8 @@ impl Dispatch {
             // clientv3 opens no other stream again.
             let retries = [WATCH, KEEP_ALIVE].contains(&&*path) && client_retries(request.headers());
             let context = context.with_retries(retries);
-            let paced = this.node.clients().admit(&context).await.map_err(status::of);
-            if paced.is_err() {
+            let paced = this.node.clients().admit(&context, purpose_of(&path)).await.map_err(status::of);
+            if call.usage().and_then(CallUsage::exceeded_limit).is_some() {
                 // Names the user for the audit log.
                 let _ = Box::pin(this.node.users().identify(&context)).await;
                 Box::pin(limited::delay_refusal(deadline_at)).await;

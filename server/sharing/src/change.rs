@@ -4,10 +4,12 @@ use crate::Size;
 use oxetcd_api::{
     KeyRange,
     etcdserverpb::{
-        DeleteRangeRequest, InternalRaftRequest, PutRequest, RequestOp, TxnRequest, request_op::Request,
+        Compare, DeleteRangeRequest, InternalRaftRequest, PutRequest, RequestOp, TxnRequest,
+        compare::TargetUnion, request_op::Request,
     },
     internal::limits::LIMITS_PREFIX,
 };
+use std::collections::BTreeSet;
 
 /// A put or a deletion.
 #[derive(Clone, Copy, Debug)]
@@ -80,6 +82,24 @@ pub fn growth(entry: &InternalRaftRequest, of_put: &dyn Fn(&PutRequest) -> Size)
         (_, Some(txn)) => growth_of_txn(txn, of_put),
         _ => Size::default(),
     }
+}
+
+/// The live keys that `entry` deletes whenever it puts anything. Only a transaction that compares a key's
+/// modification revision proves that the key is live. Without that proof, many transactions in flight could
+/// each spend the room of the same deletion.
+pub fn certain_deletions(entry: &InternalRaftRequest) -> BTreeSet<&[u8]> {
+    let Some(txn) = entry.txn.as_ref().filter(|txn| txn.failure.is_empty()) else { return BTreeSet::new() };
+    let proves_life = |compare: &&Compare| {
+        matches!(compare.target_union, Some(TargetUnion::ModRevision(revision @ 1..))
+            if **compare == Compare::mod_revision_eq(compare.key.clone(), revision))
+    };
+    let live: BTreeSet<&[u8]> =
+        txn.compare.iter().filter(proves_life).map(|compare| &compare.key[..]).collect();
+    let deleted = txn.success.iter().filter_map(|operation| match &operation.request {
+        Some(Request::RequestDeleteRange(delete)) if delete.range_end.is_empty() => Some(&delete.key[..]),
+        _ => None,
+    });
+    deleted.filter(|key| live.contains(key)).collect()
 }
 
 fn growth_of_txn(txn: &TxnRequest, of_put: &dyn Fn(&PutRequest) -> Size) -> Size {

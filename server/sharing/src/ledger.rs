@@ -4,6 +4,7 @@
 //! A rate is a token bucket that may go into debt. A request starts when the earlier requests are paid for,
 //! except for [`BURST_MS`] worth of them, and is refused if it would wait for longer than [`MAX_DELAY_MS`].
 //! Its own cost only delays later requests, so a request that exceeds a whole second's rate still passes.
+//! Logins have a bucket of their own, because a client may have to log in before it can renew a lease.
 //!
 //! # Sizes
 //! The host counts a prefix in the key index when its limit is set, and after each compaction. Writes go on
@@ -42,6 +43,8 @@ struct Rule {
     refusals: u64,
     /// For a rate, the time at which all admitted requests are paid for.
     paid_at_ns: u128,
+    /// The same for logins.
+    logins_paid_at_ns: u128,
     /// For a rate, the latest second with an admitted request, and the costs in that second and the one before.
     second: u64,
     costs: [u64; 2],
@@ -101,8 +104,9 @@ impl Ledger {
                 self.prefixes.insert(subject.clone(), old_prefixes.remove(&subject).unwrap_or_default());
             }
             let old = old_rules[kind as usize].remove(&subject).unwrap_or_default();
-            let paid_at_ns = if old.max == max { old.paid_at_ns } else { 0 };
-            self.rules[kind as usize].insert(subject, Rule { max, paid_at_ns, ..old });
+            let rule =
+                if old.max == max { old } else { Rule { max, paid_at_ns: 0, logins_paid_at_ns: 0, ..old } };
+            self.rules[kind as usize].insert(subject, rule);
         }
         self.prefix_lengths = self.prefixes.keys().map(String::len).collect();
     }
@@ -130,15 +134,35 @@ impl Ledger {
     /// # Errors
     /// The limit that refuses the request, which then costs nothing.
     pub fn spend(&mut self, kind: Kind, user: &str, cost: u64, now_ms: u64) -> Result<u64, Limit> {
+        self.spend_from(|rule| &mut rule.paid_at_ns, kind, user, cost, now_ms)
+    }
+
+    /// As [`Ledger::spend`], for a login.
+    ///
+    /// # Errors
+    /// The limit that refuses the login.
+    pub fn spend_login(&mut self, user: &str, now_ms: u64) -> Result<u64, Limit> {
+        self.spend_from(|rule| &mut rule.logins_paid_at_ns, Kind::Requests, user, 1, now_ms)
+    }
+
+    fn spend_from(
+        &mut self,
+        paid_at_ns: fn(&mut Rule) -> &mut u128,
+        kind: Kind,
+        user: &str,
+        cost: u64,
+        now_ms: u64,
+    ) -> Result<u64, Limit> {
         self.check_suspension(user)?;
         let Some(rule) = self.rules[kind as usize].get_mut(user) else { return Ok(0) };
         let now_ns = u128::from(now_ms) * NS_PER_MS;
-        let debt_ns = rule.paid_at_ns.saturating_sub(now_ns);
+        let debt_ns = paid_at_ns(rule).saturating_sub(now_ns);
         let delay_ms = debt_ns.div_ceil(NS_PER_MS).saturating_sub(BURST_MS.into());
         if delay_ms > MAX_DELAY_MS.into() {
             return Err(rule.refuse(kind, user));
         }
-        rule.paid_at_ns = now_ns + debt_ns + (u128::from(cost) * 1000 * NS_PER_MS).div_ceil(rule.max.into());
+        let cost_ns = (u128::from(cost) * 1000 * NS_PER_MS).div_ceil(rule.max.into());
+        *paid_at_ns(rule) = now_ns + debt_ns + cost_ns;
         rule.costs = rule.costs_at(now_ms);
         rule.costs[0] = rule.costs[0].saturating_add(cost);
         rule.second = now_ms / 1000;

@@ -14,7 +14,7 @@ mod limit;
 pub mod report;
 mod size;
 
-pub use change::{Change, growth};
+pub use change::{Change, certain_deletions, growth};
 pub use ledger::{BURST_MS, Ledger, MAX_DELAY_MS};
-pub use limit::{Kind, Limit, Malformed};
-pub use size::{LargestPrefix, Size};
+pub use limit::{Kind, Limit, Malformed, SUSPENDED_ROLE};
+pub use size::{LargestPrefix, OVERHEAD_BYTES, PutShape, Size};

@@ -4,6 +4,10 @@ use oxetcd_api::internal::limits::LIMITS_PREFIX;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
+/// A user with this role is suspended, as by a rate of 0. A role can be granted while the quota refuses puts, and
+/// leaves the user's stored limits as they are.
+pub const SUSPENDED_ROLE: &str = "oxetcd-suspended";
+
 /// What a limit counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]

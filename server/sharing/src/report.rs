@@ -3,7 +3,7 @@
 //! Counters begin at the member's startup, or at the opening of their connection. An anonymous client has an
 //! empty user name.
 
-use crate::Limit;
+use crate::{Kind, Limit};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -11,6 +11,11 @@ use std::collections::BTreeMap;
 pub const PATH: &str = "/clients";
 /// The query that adds [`Report::largest_prefix`], which costs a pass over the key index.
 pub const WITH_LARGEST_PREFIX: &str = "largest-prefix";
+/// The route of a report without connections and users. A user other than root gets only the limits that apply
+/// to it.
+pub const LIMITS_PATH: &str = "/limits";
+/// The query of [`LIMITS_PATH`] with which the report includes all acknowledged writes. It needs a quorum.
+pub const LINEARIZABLE: &str = "linearizable";
 /// The entry of [`Report::settings`] for automatic compaction, and its value if that is disabled.
 pub const NO_COMPACTION: (&str, &str) = ("auto-compaction-retention", "0");
 
@@ -36,6 +41,32 @@ pub struct Report {
     pub largest_prefix: Option<(String, u64)>,
     /// The settings that all members should share, by the names of their flags.
     pub settings: BTreeMap<String, String>,
+    /// The member's quota, if it has one.
+    pub quota_bytes: Option<u64>,
+    /// At [`LIMITS_PATH`], the user who has asked.
+    pub caller: String,
+    /// At [`LIMITS_PATH`], whether authentication is enabled and that user is root, to whom no limit applies.
+    pub is_caller_root: bool,
+}
+
+impl Report {
+    /// The sum of the limits on bytes, and the quota, if tenants within those limits may fill the quota.
+    pub fn overcommitment(&self) -> Option<(u64, u64)> {
+        let limits = self.limits.iter().map(|one| &one.limit).filter(|limit| limit.kind == Kind::Bytes);
+        let by_prefix: BTreeMap<&str, u64> =
+            limits.map(|limit| (limit.subject.as_str(), limit.max)).collect();
+        let mut outer: Option<&str> = None;
+        let mut sum_bytes = 0u64;
+        for (prefix, max_bytes) in by_prefix {
+            // A limit within another limited prefix allows nothing more.
+            if outer.is_none_or(|outer| !prefix.starts_with(outer)) {
+                outer = Some(prefix);
+                sum_bytes = sum_bytes.saturating_add(max_bytes);
+            }
+        }
+        let quota_bytes = self.quota_bytes?;
+        (sum_bytes > quota_bytes / 2).then_some((sum_bytes, quota_bytes))
+    }
 }
 
 /// The calls of a connection or a user.
@@ -74,6 +105,8 @@ pub struct Connection {
 pub struct User {
     /// The user's name.
     pub user: String,
+    /// How the user can be restrained.
+    pub standing: Standing,
     /// Its calls.
     #[serde(flatten)]
     pub traffic: Traffic,
@@ -83,6 +116,19 @@ pub struct User {
     pub leases: u64,
     /// Its watchers.
     pub watchers: u64,
+}
+
+/// How a user can be restrained.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Standing {
+    /// Not at all: it is root or anonymous, or has been deleted.
+    #[default]
+    Exempt,
+    /// By limits, but not by a role: only a certificate names it, because authentication is disabled.
+    Certificate,
+    /// By limits and by roles.
+    Account,
 }
 
 /// A limit and its use.

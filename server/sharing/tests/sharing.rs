@@ -2,10 +2,12 @@
 
 use oxetcd_api::{
     Event, EventKind, KeyRange, Revision,
-    etcdserverpb::{DeleteRangeRequest, InternalRaftRequest, PutRequest, TxnRequest},
+    etcdserverpb::{Compare, DeleteRangeRequest, InternalRaftRequest, PutRequest, TxnRequest},
 };
 use oxetcd_sharing::{
-    BURST_MS, Change, Kind, LargestPrefix, Ledger, Limit, MAX_DELAY_MS, Malformed, Size, growth,
+    BURST_MS, Change, Kind, LargestPrefix, Ledger, Limit, MAX_DELAY_MS, Malformed, OVERHEAD_BYTES, PutShape,
+    Size, certain_deletions, growth,
+    report::{LimitUse, Report},
 };
 use proptest::{collection::vec, prelude::*, sample::select, test_runner::RngSeed};
 use std::collections::{BTreeMap, BTreeSet};
@@ -65,9 +67,12 @@ impl Model {
             let is_last_of = |events: &[Event]| events[at + 1..].iter().all(|later| later.key != event.key);
             let is_put = event.kind == EventKind::Put;
             if at >= self.compacted || (is_put && is_last_of(&self.events[..self.compacted])) {
-                size.bytes += if is_put { event.kv.len() } else { event.key.len() } as i64;
+                size.bytes +=
+                    if is_put { event.kv.len() } else { event.key.len() } as i64 + OVERHEAD_BYTES as i64;
             }
-            size.keys += i64::from(is_put && is_last_of(&self.events));
+            if is_put && is_last_of(&self.events) {
+                size += Size { bytes: event.key.len() as i64 + OVERHEAD_BYTES as i64, keys: 1 };
+            }
         }
         size
     }
@@ -278,4 +283,46 @@ fn the_largest_prefix_is_the_longest_that_explains_the_size() {
     );
     assert_eq!(largest(&[("/apps/batch/1", 50), ("/apps/web/1", 50), ("/z/1", 60)]), "/apps/ 100");
     assert_eq!(largest(&[("a/1", 1), ("plain", 9)]), "plain 9");
+}
+
+#[test]
+fn only_a_compared_revision_proves_that_a_deletion_makes_room() {
+    let compares = [
+        Compare::mod_revision_eq("live", 5),
+        Compare::mod_revision_eq("absent", 0),
+        Compare::exists("other"),
+    ];
+    let deletions = ["live", "live", "absent", "other", "unchecked"].map(DeleteRangeRequest::key);
+    let txn = deletions.into_iter().fold(TxnRequest::when(compares), TxnRequest::and_then);
+    let entry = |txn| InternalRaftRequest { txn: Some(txn), ..Default::default() };
+    assert_eq!(certain_deletions(&entry(txn.clone())), BTreeSet::from([&b"live"[..]]));
+    assert!(certain_deletions(&entry(txn.or_else(PutRequest::new("new", "")))).is_empty());
+}
+
+#[test]
+fn the_bound_of_a_new_key_is_its_record_and_its_tombstone() {
+    // The key and the three numbers each have a tag and one more byte. The value's length takes two bytes.
+    let record_bytes = (2 + 3) + 3 * 2 + (3 + 128);
+    let put = PutShape { key_bytes: 3, value_bytes: 128, is_new: true, has_lease: false };
+    assert_eq!(Size::of_put(put, 127), Size { bytes: record_bytes + 3 + 2 * OVERHEAD_BYTES as i64, keys: 1 });
+    assert_eq!(Size::of_put(put, 128).bytes, Size::of_put(put, 127).bytes + 2);
+}
+
+#[test]
+fn logins_have_a_rate_of_their_own() {
+    let mut ledger = ledger([limit(Kind::Requests, "batch", 1)]);
+    assert_eq!(ledger.spend(Kind::Requests, "batch", 100, 1), Ok(0));
+    assert!(ledger.spend(Kind::Requests, "batch", 1, 1).is_err());
+    assert_eq!([(); 4].map(|()| ledger.spend_login("batch", 1).ok()), [Some(0), Some(0), Some(1000), None]);
+}
+
+#[test]
+fn nested_limits_count_once_against_the_quota() {
+    let limits = [("a/", 30), ("a/b/", 25), ("b/", 20)].map(|(prefix, max)| LimitUse {
+        limit: limit(Kind::Bytes, prefix, max),
+        used: 0,
+        refusals: 0,
+    });
+    let report = |quota| Report { limits: limits.to_vec(), quota_bytes: Some(quota), ..Report::default() };
+    assert_eq!([100, 99].map(|quota| report(quota).overcommitment()), [None, Some((50, 99))]);
 }

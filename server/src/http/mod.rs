@@ -144,19 +144,27 @@ impl Http {
     async fn client_route(&self, request: &Request<Drained>) -> Text {
         let get = matches!(*request.method(), Method::GET | Method::HEAD);
         match request.uri().path() {
-            "/version" | "/debug/vars" | report::PATH if !get => Text::method_not_allowed("GET"),
+            "/version" | "/debug/vars" | report::PATH | report::LIMITS_PATH if !get => {
+                Text::method_not_allowed("GET")
+            }
             "/version" => version(&self.member),
             "/debug/vars" => debug::vars(&self.member).await,
             timeline::PATH => timeline::answer(&self.member, request).await,
-            report::PATH => self.clients(request).await,
+            report::PATH | report::LIMITS_PATH => self.clients(request).await,
             _ => Text::not_found(),
         }
     }
 
-    /// Serves the report of this member's clients and limits.
+    /// Serves the report of this member's clients and limits, or only the caller's limits.
     async fn clients(&self, request: &Request<Drained>) -> Text {
-        let wants_prefix = request.uri().query() == Some(report::WITH_LARGEST_PREFIX);
-        match self.member.clients().report(&context(request), wants_prefix).await {
+        let clients = self.member.clients();
+        let context = context(request);
+        let query = request.uri().query();
+        let report = match request.uri().path() {
+            report::PATH => clients.report(&context, query == Some(report::WITH_LARGEST_PREFIX)).await,
+            _ => clients.limits(&context, query == Some(report::LINEARIZABLE)).await,
+        };
+        match report {
             Ok(report) => Text::ok(report).with_type("application/json"),
             Err(error @ Error::Auth(_)) => Text::error(StatusCode::FORBIDDEN, error.to_string()),
             Err(error) => Text::error(StatusCode::SERVICE_UNAVAILABLE, error.to_string()),

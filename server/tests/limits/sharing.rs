@@ -4,6 +4,8 @@
 //! covers: etcdctl limit user --requests --write-bytes --leases --watchers
 //! covers: etcdctl limit list
 //! covers: etcdctl limit remove
+//! covers: etcdctl limit suspend
+//! covers: etcdctl limit resume
 //! covers: etcdctl client list
 //! covers: etcdctl top --by
 
@@ -361,7 +363,7 @@ async fn without_auth_a_certificate_names_the_user_who_can_lift_its_own_suspensi
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "full tier"]
-async fn doctor_and_the_log_name_who_has_filled_the_quota() {
+async fn doctor_and_the_log_name_who_has_filled_the_quota_and_the_remedy_works() {
     let Some((mut cluster, url)) = start(1, &["--quota-backend-bytes=4000000"]).await else { return };
     let batch = User::log_in(&url, "batch").await;
     batch.put("/web/1", 1000).await.unwrap();
@@ -372,18 +374,159 @@ async fn doctor_and_the_log_name_who_has_filled_the_quota() {
         log.lines().any(|line| line.contains(r#""prefix":"/batch/""#) && line.contains(r#""user":"batch""#)),
         "{log}"
     );
+    let refusal = try_ctl(&url, &format!("{ROOT} limit user batch --requests 0")).await.unwrap_err();
+    assert!(refusal.contains("etcdctl limit suspend batch"), "{refusal}");
+
+    let report = doctor(&url, ROOT).await;
+    let finding =
+        report["findings"].as_array().unwrap().iter().find(|it| it["check"] == "alarm-nospace").unwrap();
+    let remedy = finding["remedy"].as_array().unwrap().iter().map(|line| line.as_str().unwrap());
+    // The commands that need a decision are comments, and are run too.
+    let commands: Vec<_> = remedy.filter(|line| line.contains("ETCDCTL_ENDPOINTS=")).collect();
+    let steps = [
+        "limit suspend",
+        "del --prefix",
+        "--physical",
+        "disarm",
+        "limit prefix",
+        "limit user",
+        "limit resume",
+    ];
+    assert_eq!(commands.len(), steps.len(), "{commands:#?}");
+    let dir = tempfile::tempdir().unwrap();
+    for (command, step) in commands.into_iter().zip(steps) {
+        assert!(command.contains(step), "{command}");
+        if step == "limit resume" {
+            assert_limited(batch.put("/web/1", 1).await, "suspended");
+        }
+        let etcdctl = oxetcd_testkit::beside("oxetcd-cli", "etcdctl");
+        let script =
+            format!("etcdctl() {{ '{}' \"$@\"; }}; {}", etcdctl.display(), command.trim_start_matches("# "));
+        let mut shell = Command::new("bash");
+        shell.args(["-c", &script]).env("ETCDCTL_PASSWORD", "secret").current_dir(dir.path());
+        let output = tokio::task::spawn_blocking(move || shell.output().unwrap()).await.unwrap();
+        assert!(output.status.success(), "{command}: {output:?}");
+    }
+    batch.put("/web/1", 1).await.unwrap();
+    await_limit(&url, "requests", "max", 500).await;
+}
+
+/// The report of doctor, who logs in with `user_flag`.
+async fn doctor(url: &str, user_flag: &str) -> Value {
     let mut doctor = Command::new(oxetcd_testkit::beside("oxetcd-cli", "etcdctl"));
-    let output = doctor.args(["--endpoints", &url, ROOT, "doctor", "--sample-time=1s"]).output().unwrap();
-    let advice = String::from_utf8(output.stdout).unwrap();
-    let steps =
-        ["limit user --requests 0 -- batch", "del --prefix -- /batch/", "--physical", "limit prefix --bytes"];
-    let places = steps.map(|step| advice.rfind(step));
-    assert!(places[0].is_some() && places.is_sorted(), "{advice}");
+    doctor.args([
+        "--endpoints",
+        url,
+        user_flag,
+        "doctor",
+        "--sample-time=1s",
+        "--command-timeout=30s",
+        "-w=json",
+    ]);
+    let output = tokio::task::spawn_blocking(move || doctor.output().unwrap()).await.unwrap();
+    serde_json::from_slice(&output.stdout).unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "full tier"]
-async fn a_lagging_member_accepts_a_fresh_grant() {
+async fn a_tenant_sees_only_its_own_limits_and_doctor_calls_the_rest_unknown() {
+    const SHOP: &str = "--user=shop:secret";
+    let Some((_cluster, url)) = start(1, &[]).await else { return };
+    for line in [
+        "user add shop:secret",
+        "role add shop",
+        "role grant-permission shop --prefix readwrite /apps/shop/",
+        "role grant-permission shop --prefix read /apps/web/",
+        "user grant-role shop shop",
+        "limit user shop --leases 5",
+        "limit user web --leases 5",
+        "limit prefix /apps/ --keys 100",
+        "limit prefix /apps/shop/cart/ --keys 1",
+        "limit prefix /apps/shopping/ --keys 1",
+        "limit prefix /apps/web/ --bytes 20GiB",
+        "put /apps/shop/cart/1 full",
+        "put /oxetcd/limits/keys//apps/secret/ many",
+    ] {
+        ctl(&url, &format!("{ROOT} {line}")).await;
+    }
+    let own: Vec<Value> =
+        serde_json::from_str(&ctl(&url, &format!("{SHOP} limit list -w json")).await).unwrap();
+    let own: Vec<_> =
+        own.iter().map(|row| format!("{} {}", row["subject"].as_str().unwrap(), row["used"])).collect();
+    assert_eq!(own, ["/apps/ 1", "/apps/shop/cart/ 1", "shop 0"]);
+    assert_eq!(rows(&url, "limit list").await.len(), 6);
+
+    let report = doctor(&url, SHOP).await.to_string();
+    assert!(
+        report.contains(r#""check":"prefix-limit""#) && report.contains(r#""check":"limits""#),
+        "{report}"
+    );
+    assert!(!report.contains("/apps/secret/") && !report.contains("limits-exceed-quota"), "{report}");
+    let report = doctor(&url, ROOT).await.to_string();
+    assert!(report.contains("limits-exceed-quota") && !report.contains(r#""check":"limits""#), "{report}");
+    assert!(try_ctl(&url, "limit susbend shop").await.unwrap_err().contains("unknown command"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
+async fn small_records_within_a_limit_never_fill_the_quota() {
+    let Some((_cluster, url)) = start(1, &["--quota-backend-bytes=1000000"]).await else { return };
+    let batch = User::log_in(&url, "batch").await;
+    // The first tenant rewrites counters. The second creates long keys, whose tombstones are as large as they are.
+    for (key_bytes, new_keys) in [(1, 0), (400, 100)] {
+        ctl(&url, &format!("{ROOT} limit prefix /b/ --bytes 490kB")).await;
+        for round in 0.. {
+            let keys = (0..100).map(|number| format!("/b/{:key_bytes$}", round * new_keys + number));
+            let txn =
+                keys.fold(pb::TxnRequest::default(), |txn, key| txn.and_then(pb::PutRequest::new(key, "1")));
+            let result = batch.kv().txn(batch.request(txn)).await;
+            if result.is_err() {
+                assert_limited(result, "bytes=490000");
+                break;
+            }
+        }
+        batch.kv().delete_range(batch.request(pb::DeleteRangeRequest::prefix("/b/"))).await.unwrap();
+        let limit = &rows(&url, "limit list").await[0];
+        assert!(limit["used"].as_u64() <= Some(490_000), "{limit}");
+        let revision = batch.put("/other", 1).await.unwrap();
+        ctl(&url, &format!("{ROOT} compaction --physical {revision}")).await;
+    }
+    assert_eq!(ctl(&url, &format!("{ROOT} alarm list")).await, "");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
+async fn a_burst_of_calls_costs_no_lease_and_no_other_limit_lifts_a_suspension() {
+    let Some((_cluster, url)) = start(1, &[]).await else { return };
+    let batch = User::log_in(&url, "batch").await;
+    let id = batch.grant().await.unwrap();
+    ctl(&url, &format!("{ROOT} limit user batch --requests 1")).await;
+    let renew = async || {
+        let renewal = batch.request(stream::iter([pb::LeaseKeepAliveRequest { id }]));
+        LeaseClient::new(batch.channel.clone()).lease_keep_alive(renewal).await?.into_inner().message().await
+    };
+    for renewed in join_all((0..20).map(|_| renew())).await {
+        assert!(renewed.unwrap().unwrap().ttl > 0);
+    }
+
+    // All of these limits sort before the one on requests.
+    let root = User::log_in(&url, "root").await;
+    ctl(&url, &format!("{ROOT} limit user batch --requests 0")).await;
+    for hundred in 0..101 {
+        let keys = (0..100).map(|number| format!("/oxetcd/limits/keys//{hundred}/{number}/"));
+        let txn =
+            keys.fold(pb::TxnRequest::default(), |txn, key| txn.and_then(pb::PutRequest::new(key, "1")));
+        root.kv().txn(root.request(txn)).await.unwrap();
+    }
+    ctl(&url, &format!("{ROOT} limit prefix /another/ --keys 1")).await;
+    assert_limited(renew().await, "suspended");
+    assert_eq!(ctl(&url, &format!("{ROOT} limit resume batch")).await, "OK\n");
+    renew().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
+async fn a_lagging_member_accepts_a_fresh_grant_and_limits_a_fresh_login() {
     const APPLY: &str = "beforeApplyOneEntryNormal";
     if !require_ours() {
         return;
@@ -407,6 +550,16 @@ async fn a_lagging_member_accepts_a_fresh_grant() {
     assert!(early.is_err(), "it must wait for the grant: {early:?}");
     controls[lagging].resume(APPLY);
     put.await.unwrap();
+
+    ctl(&url, &format!("{ROOT} limit user web --watchers 0")).await;
+    controls[lagging].pause(APPLY);
+    let web = User { channel: batch.channel.clone(), ..User::log_in(&url, "web").await };
+    let mut watch = std::pin::pin!(web.watch());
+    // The member waits for the login for one second.
+    assert!(tokio::time::timeout(Duration::from_millis(1500), &mut watch).await.is_err());
+    controls[lagging].resume(APPLY);
+    let (_, reason) = watch.await;
+    assert!(reason.contains("watchers=0"), "{reason}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

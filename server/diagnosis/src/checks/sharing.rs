@@ -10,7 +10,10 @@ use super::{
     space::QUOTA,
 };
 use oxetcd_gotext::words::human_bytes;
-use oxetcd_sharing::{Kind, report};
+use oxetcd_sharing::{
+    Kind,
+    report::{self, Standing},
+};
 use std::{cmp::Reverse, collections::BTreeMap};
 
 /// The most slow watchers that are named for each member.
@@ -36,6 +39,13 @@ pub(super) fn check(cluster: &Cluster, report: &mut Report) {
             )
             .evidence(format!("{} runs etcd", node.name()))
             .note("Finish the migration, or keep limited clients away from these members.");
+    }
+    if let Some((sum_bytes, quota_bytes)) = reports.iter().find_map(report::Report::overcommitment) {
+        report
+            .finding(Warning, "limits-exceed-quota", "Tenants within their limits can fill the quota.")
+            .evidence(format!("the limits allow {}, and the quota is {}", human_bytes(sum_bytes), human_bytes(quota_bytes)))
+            .note("Lower the limits on bytes until their sum is below half of the quota, or raise --quota-backend-bytes.")
+            .step(cluster.command("limit list"));
     }
     let sizes = reports.iter().take(1).flat_map(|report| &report.limits);
     let sizes = sizes.filter(|one| matches!(one.limit.kind, Kind::Bytes | Kind::Keys) && one.limit.max > 0);
@@ -103,13 +113,29 @@ fn heaviest_writer<'a>(cluster: &Cluster<'a>) -> Option<(&'a str, u64)> {
     written.into_iter().max_by_key(|(_, bytes)| *bytes).filter(|(user, bytes)| !user.is_empty() && *bytes > 0)
 }
 
-/// Adds who has filled the quota, and the steps that precede a compaction.
+fn standing_of(cluster: &Cluster, user: &str) -> Standing {
+    let mut users = cluster.evidence.clients.iter().flat_map(|report| &report.users);
+    users.find(|known| known.user == user).map_or(Standing::Exempt, |known| known.standing)
+}
+
+/// Adds who has filled the quota, and the steps that precede a compaction. They must work while puts are refused,
+/// so none of them sets a limit.
 pub(super) fn name_consumers(cluster: &Cluster, finding: &mut Finding) {
     if let Some((user, bytes)) = heaviest_writer(cluster) {
         finding
-            .evidence(format!("user {user} has written the most since the members' startup: {}", human_bytes(bytes)))
-            .note("If that user still writes, it will fill the freed space again. Unless it is root, this suspends it:")
-            .note(cluster.command(format_args!("limit user --requests 0 -- {}", shell_word(user))));
+            .evidence(format!(
+                "user {user} has written the most since the members' startup: {}",
+                human_bytes(bytes)
+            ))
+            .note("If that user still writes, it will fill the freed space again.");
+        match standing_of(cluster, user) {
+            Standing::Account => finding
+                .note("This suspends it:")
+                .note(cluster.command(format_args!("limit suspend -- {}", shell_word(user)))),
+            Standing::Certificate | Standing::Exempt => {
+                finding.note("It cannot be suspended now, so stop its clients.")
+            }
+        };
     }
     if let Some((prefix, bytes)) = largest_prefix(cluster) {
         finding
@@ -122,20 +148,28 @@ pub(super) fn name_consumers(cluster: &Cluster, finding: &mut Finding) {
     }
 }
 
-/// Adds the commands that keep the same prefix and user from filling the quota again.
+/// Adds the commands that keep the same prefix and user from filling the quota again. Limits are keys, so these
+/// commands must come after the steps that make room.
 pub(super) fn advise_limits(cluster: &Cluster, finding: &mut Finding) {
+    const ADVICE: &str =
+        "Once puts succeed again, set limits so that this does not recur. Adjust these values:";
     if let Some((prefix, bytes)) = largest_prefix(cluster) {
-        let half_mib = (bytes >> 21).max(1);
-        finding.note("So that it does not happen again, set limits. Adjust these values:").note(
-            cluster.command(format_args!("limit prefix --bytes {half_mib}MiB -- {}", shell_word(prefix))),
-        );
+        // A third, so that the limit is below half of the quota even if the prefix has exceeded the quota.
+        let kib = (bytes / 3).div_ceil(1024);
+        let size = if kib < 1024 { format!("{kib}KiB") } else { format!("{}MiB", kib / 1024) };
+        let command = cluster.command(format_args!("limit prefix --bytes {size} -- {}", shell_word(prefix)));
+        finding.note(ADVICE).note(command);
     }
-    if let Some((user, _)) = heaviest_writer(cluster) {
-        finding.note(
-            cluster.command(format_args!(
-                "limit user --requests 500 --write-bytes 1MiB -- {}",
-                shell_word(user)
-            )),
-        );
+    let Some((user, _)) = heaviest_writer(cluster) else { return };
+    let standing = standing_of(cluster, user);
+    let user = shell_word(user);
+    if standing != Standing::Exempt {
+        let command = cluster.command(format_args!("limit user --requests 500 --write-bytes 1MiB -- {user}"));
+        finding.note(ADVICE).note(command);
+    }
+    if standing == Standing::Account {
+        finding
+            .note("This ends the suspension:")
+            .note(cluster.command(format_args!("limit resume -- {user}")));
     }
 }

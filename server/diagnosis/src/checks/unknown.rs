@@ -131,6 +131,15 @@ fn member(cluster: &Cluster, node: &MemberState, report: &mut Report) {
             finding.evidence(format!("{name} at {}", probe.problem()));
         }
     }
+    // Without a status, the finding above says what is wrong with the credentials.
+    if node.status.is_some()
+        && let Some((_, why)) = cluster.evidence.unreported.iter().find(|(id, _)| *id == node.id)
+    {
+        report
+            .finding(Unknown, "limits", "The clients and limits of some members could not be read in full.")
+            .evidence(format!("{name}: {why}"))
+            .note("A user without the role root sees only its own limits. Run doctor as root, which most remedies need too.");
+    }
     let mut problems = Vec::new();
     if node.metrics.is_some() {
         let needed =

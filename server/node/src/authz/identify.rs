@@ -97,10 +97,9 @@ impl Authorizer {
         self.user_of(token).filter(|caller| !self.logins.is_known_to_be_revoked(caller))
     }
 
-    /// As [`Authorizer::tenant_of`], but waits briefly for the token's login.
-    pub(crate) async fn user_of_recent(&self, token: &str, retries: Retries) -> Option<Caller> {
-        self.await_login(token, retries, LOGIN_WAIT).await.ok()?;
-        self.tenant_of(token)
+    /// Waits briefly until this member has applied the login of `token`, and returns whether it has.
+    pub(crate) async fn has_applied_login(&self, token: &str, retries: Retries) -> bool {
+        self.await_login(token, retries, LOGIN_WAIT).await.is_ok()
     }
 
     /// Waits until this member has applied the login of a simple token.

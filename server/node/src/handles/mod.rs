@@ -23,7 +23,7 @@ mod v2;
 mod watches;
 mod write;
 
-pub use clients::Clients;
+pub use clients::{CallPurpose, Clients};
 pub use cluster::Cluster;
 pub use estimates::Estimates;
 pub use keys::Keys;

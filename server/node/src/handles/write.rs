@@ -13,7 +13,7 @@ use crate::{
 };
 use oxetcd_api::etcdserverpb::{InternalRaftRequest, ResponseHeader};
 use oxetcd_machine::Response;
-use oxetcd_metrics::Metrics;
+use oxetcd_metrics::{Metrics, Refused};
 use prost::Message;
 use std::sync::Arc;
 
@@ -69,14 +69,19 @@ pub(super) async fn write(
     let (mut proposal, claim) = {
         let entry = Box::new(entry());
         // An oversized entry is refused below. Charging it would starve a client that then splits its batch.
-        let is_charged = || sharing.has_limits() && entry.encoded_len() <= log.limits().max_request_bytes;
-        if let Some(usage) = usage.filter(|_| is_charged()) {
+        let is_oversized = || entry.encoded_len() > log.limits().max_request_bytes;
+        if let Some(usage) = usage.filter(|_| sharing.has_limits() && !is_oversized()) {
             sharing.pace_write(usage, &entry).await?;
         }
         admission.wait_for_watchers(&entry, context.client).await;
         let caller = context.authorize_write(authorizer, &entry).await?;
         let is_root =
             || caller.as_ref().is_some_and(|it| database.machine().auth().may_administer(it).is_ok());
+        // No room in a limit would help an oversized entry, so its client must learn of the size first.
+        if sharing.has_limits() && is_oversized() {
+            metrics.queues.refuse(Refused::Size);
+            return Err(Error::RequestTooLarge);
+        }
         let claim = sharing.claim(usage, &entry, is_root)?;
         quota::check(database, log, metrics, quota_bytes).await?;
         (log.submit((*entry).by(caller))?, claim)

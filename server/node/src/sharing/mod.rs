@@ -6,6 +6,7 @@
 //! The apply loop reports each entry here. It reads no limit itself: the [`monitor`] does that.
 
 mod monitor;
+mod own_limits;
 mod usage;
 mod watchers;
 
@@ -21,10 +22,10 @@ use oxetcd_api::{
 };
 use oxetcd_auth::Caller;
 use oxetcd_config::Config;
-use oxetcd_machine::Effects;
+use oxetcd_machine::{AuthChange, Effects};
 use oxetcd_metrics::Metrics;
 use oxetcd_mvcc::Store;
-use oxetcd_sharing::{Change, Kind, Ledger, Limit, Size, growth};
+use oxetcd_sharing::{Change, Kind, Ledger, Limit, PutShape, Size, certain_deletions, growth};
 use parking_lot::{Mutex, RwLock};
 use prost::Message;
 use std::{
@@ -38,8 +39,6 @@ use std::{
 use tokio::sync::Notify;
 use usage::Tenant;
 
-/// An upper bound on the bytes that a record has beyond its key and value.
-const RECORD_OVERHEAD_BYTES: usize = 64;
 /// An entry below this size that puts nothing costs no write bytes, so that a user can always delete and unlock.
 const FREE_ENTRY_BYTES: usize = 1024;
 /// A large deletion is counted in parts, because calls wait for the ledger meanwhile.
@@ -55,8 +54,10 @@ pub(crate) struct Sharing {
     settings: BTreeMap<String, String>,
     ledger: Mutex<Ledger>,
     has_limits: AtomicBool,
-    /// Whether the keys of the limits may have changed since they were read.
+    /// Whether the keys of the limits, or the suspended users, may have changed since they were read.
     are_limits_stale: AtomicBool,
+    /// Held during a refresh, so that the end of any refresh means that the ledger is up to date.
+    refreshing: Mutex<()>,
     /// Wakes the monitor.
     changed: Notify,
     malformed: Mutex<BTreeMap<String, String>>,
@@ -94,6 +95,7 @@ impl Sharing {
             ledger: Mutex::default(),
             has_limits: AtomicBool::new(false),
             are_limits_stale: AtomicBool::new(true),
+            refreshing: Mutex::default(),
             changed: Notify::new(),
             malformed: Mutex::default(),
             doubtful_leases: Mutex::default(),
@@ -110,7 +112,8 @@ impl Sharing {
     /// Accounts for an applied entry, before its proposer gets the response.
     pub(crate) fn applied(&self, effects: &Effects) {
         let events = effects.events.as_ref().map_or(&[][..], |batch| &batch.events);
-        if events.iter().any(|event| event.key.starts_with(LIMITS_PREFIX.as_bytes())) {
+        let changes_roles = !matches!(effects.auth, None | Some(AuthChange::Login { .. }));
+        if changes_roles || events.iter().any(|event| event.key.starts_with(LIMITS_PREFIX.as_bytes())) {
             self.are_limits_stale.store(true, SeqCst);
             self.changed.notify_one();
         }
@@ -163,6 +166,11 @@ impl Sharing {
     pub(crate) async fn pace(&self, usage: &CallUsage, kind: Kind, cost: usize) -> Result<(), Error> {
         let Some(user) = self.limited_user(usage) else { return Ok(()) };
         let spent = self.ledger.lock().spend(kind, user, cost as u64, self.clock.now_ms());
+        self.wait(usage, kind, spent).await
+    }
+
+    /// Waits for the milliseconds that the ledger has asked for, or passes its refusal on.
+    async fn wait(&self, usage: &CallUsage, kind: Kind, spent: Result<u64, Limit>) -> Result<(), Error> {
         let delay_ms = spent.map_err(|limit| self.refuse(Some(usage), limit))?;
         if delay_ms > 0 {
             self.metrics.limits.delay(kind.name());
@@ -173,11 +181,22 @@ impl Sharing {
         Ok(())
     }
 
+    /// Refuses a call whose user is suspended.
+    pub(crate) fn check_suspension(&self, usage: &CallUsage) -> Result<(), Error> {
+        let Some(user) = self.limited_user(usage) else { return Ok(()) };
+        let checked = self.ledger.lock().check_suspension(user);
+        checked.map_err(|limit| self.refuse(Some(usage), limit))
+    }
+
     /// Waits until the rate of requests of `user` allows the login that the call makes.
     pub(crate) async fn pace_login(&self, usage: &CallUsage, user: &str) -> Result<(), Error> {
         let login = CallUsage::new(usage.connection.clone());
         self.identify(&login, Some(user));
-        let paced = self.pace(&login, Kind::Requests, 1).await;
+        if self.limited_user(&login).is_none() {
+            return Ok(());
+        }
+        let spent = self.ledger.lock().spend_login(user, self.clock.now_ms());
+        let paced = self.wait(&login, Kind::Requests, spent).await;
         if let Some(limit) = login.exceeded_limit() {
             usage.note_limit(limit);
         }
@@ -223,10 +242,8 @@ impl Sharing {
             loop {
                 // Created before the check, so that a change in between is not missed.
                 let notified = tenant.suspended.notified();
-                if let Some(user) = sharing.limited_user(&usage)
-                    && let Err(limit) = sharing.ledger.lock().check_suspension(user)
-                {
-                    return sharing.refuse(Some(&usage), limit);
+                if let Err(error) = sharing.check_suspension(&usage) {
+                    return error;
                 }
                 notified.await;
             }
@@ -284,21 +301,26 @@ impl Sharing {
             true => size_of_put(machine.store(), put),
             false => Size::default(),
         };
-        prefixes
-            .into_iter()
-            .map(|prefix| (prefix.to_owned(), growth(entry, &|put| below(prefix, put))))
-            .collect()
+        let deleted = if prefixes.is_empty() { BTreeSet::new() } else { certain_deletions(entry) };
+        let growth_of = |prefix: &str| {
+            let Size { bytes, keys } = growth(entry, &|put| below(prefix, put));
+            let freed = deleted.iter().filter(|key| key.starts_with(prefix.as_bytes())).count();
+            Size { bytes, keys: (keys - freed as i64).max(0) }
+        };
+        prefixes.into_iter().map(|prefix| (prefix.to_owned(), growth_of(prefix))).collect()
     }
 }
 
 /// An upper bound on what `put` adds to `store` now.
 fn size_of_put(store: &Store, put: &PutRequest) -> Size {
     let previous_bytes = store.record_len(&put.key);
-    let value_bytes = if put.ignore_value { previous_bytes } else { put.value.len() };
-    Size {
-        bytes: (put.key.len() + value_bytes + RECORD_OVERHEAD_BYTES) as i64,
-        keys: (previous_bytes == 0).into(),
-    }
+    let shape = PutShape {
+        key_bytes: put.key.len(),
+        value_bytes: if put.ignore_value { previous_bytes } else { put.value.len() },
+        is_new: previous_bytes == 0,
+        has_lease: put.lease != 0 || put.ignore_lease,
+    };
+    Size::of_put(shape, store.revision() + 1)
 }
 
 impl Claim<'_> {

@@ -5,20 +5,23 @@ use super::{Sharing, usage::shown_key};
 use crate::tasks;
 use oxetcd_api::{LeaseId, etcdserverpb::RangeRequest, internal::limits::LIMITS_PREFIX};
 use oxetcd_config::{AutoCompaction, Config};
-use oxetcd_mvcc::Store;
-use oxetcd_sharing::{Kind, LargestPrefix, Limit, Malformed, Size, report::NO_COMPACTION};
+use oxetcd_machine::Machine;
+use oxetcd_sharing::{
+    Kind, LargestPrefix, Limit, Malformed, OVERHEAD_BYTES, SUSPENDED_ROLE, Size, report::NO_COMPACTION,
+};
 use oxetcd_watch::Hub;
 use std::{
-    collections::{BTreeMap, HashMap},
+    collections::{BTreeMap, HashMap, HashSet},
     sync::{Arc, Weak, atomic::Ordering::SeqCst},
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 /// The longest time between two rounds, and the shortest, which merges a burst of changes into one round.
 const INTERVAL: Duration = Duration::from_secs(1);
 const MIN_INTERVAL: Duration = Duration::from_millis(20);
-/// Further keys of limits are ignored.
-const MAX_LIMITS: i64 = 10_000;
+/// With many limits, a round takes long. The pause after it is then this many times as long, within these bounds.
+const PAUSE_FACTOR: u32 = 10;
+const MAX_PAUSE: Duration = Duration::from_millis(500);
 /// A record that exceeds its key by more than this holds no number, and is not read.
 const MAX_VALUE_BYTES: usize = 256;
 /// A proposal that has had no answer for this long counts as lost.
@@ -42,27 +45,36 @@ pub(super) fn shared_settings(config: &Config) -> BTreeMap<String, String> {
     ])
 }
 
+/// The users that a role suspends. Like all roles, it has no effect while authentication is disabled.
+fn suspended_users(machine: &Machine) -> HashSet<String> {
+    let auth = machine.auth();
+    let users = if auth.is_enabled() { auth.users() } else { Vec::new() };
+    users.into_iter().filter(|user| auth.has_role(user, SUSPENDED_ROLE)).collect()
+}
+
 impl Sharing {
     /// Keeps the ledger up to date. Never returns.
     pub(crate) async fn follow_limits(self: Arc<Self>) {
         loop {
             let _ = tokio::time::timeout(INTERVAL, self.changed.notified()).await;
+            let began = Instant::now();
             if self.has_limits() || self.are_limits_stale.load(SeqCst) {
                 let sharing = self.clone();
                 tasks::blocking(move || sharing.refresh()).await;
             }
             self.resolve_doubtful_leases();
             self.forget_idle_tenants();
-            tokio::time::sleep(MIN_INTERVAL).await;
+            tokio::time::sleep((began.elapsed() * PAUSE_FACTOR).clamp(MIN_INTERVAL, MAX_PAUSE)).await;
         }
     }
 
     /// Reads changed limits, and counts the prefixes that need it. What fails is repeated by the next call. May
     /// block on the engine.
     pub(crate) fn refresh(&self) {
+        let _refreshing = self.refreshing.lock();
         // The state machine is loaded after the flag is cleared, so a snapshot in between sets the flag again.
         if self.are_limits_stale.swap(false, SeqCst)
-            && let Err(error) = self.read_limits(self.database.owned_machine().store())
+            && let Err(error) = self.read_limits(&self.database.owned_machine())
         {
             tracing::debug!(%error, "failed to read the limits; retrying");
             self.are_limits_stale.store(true, SeqCst);
@@ -81,14 +93,12 @@ impl Sharing {
         }
     }
 
-    fn read_limits(&self, store: &Store) -> oxetcd_mvcc::Result<()> {
-        let keys = RangeRequest { keys_only: true, limit: MAX_LIMITS, ..RangeRequest::prefix(LIMITS_PREFIX) };
+    fn read_limits(&self, machine: &Machine) -> oxetcd_mvcc::Result<()> {
+        let store = machine.store();
+        let keys = RangeRequest { keys_only: true, ..RangeRequest::prefix(LIMITS_PREFIX) };
         let listed = store.range(&keys)?.to_message()?;
         let mut limits = Vec::new();
         let mut malformed = BTreeMap::new();
-        if listed.more {
-            malformed.insert(LIMITS_PREFIX.to_owned(), format!("only the first {MAX_LIMITS} keys are read"));
-        }
         for key in listed.kvs.into_iter().map(|kv| kv.key) {
             let parsed = if store.record_len(&key) > key.len() + MAX_VALUE_BYTES {
                 Err(Malformed::Value)
@@ -103,6 +113,9 @@ impl Sharing {
                 Err(reason) => drop(malformed.insert(shown_key(&key), reason.to_string())),
             }
         }
+        let suspended = suspended_users(machine);
+        limits.retain(|limit| limit.kind != Kind::Requests || !suspended.contains(&limit.subject));
+        limits.extend(suspended.into_iter().map(|subject| Limit { kind: Kind::Requests, subject, max: 0 }));
         self.has_limits.store(!limits.is_empty(), SeqCst);
         self.ledger.lock().set_limits(limits);
         self.metrics.limits.malformed.set(malformed.len() as i64);
@@ -122,10 +135,8 @@ impl Sharing {
         drop(ledger);
         for prefix in prefixes {
             let mut size = Size::default();
-            let counted =
-                machine.store().visit_sizes(prefix.as_bytes(), revision, &mut |_, bytes, is_live| {
-                    size += Size { bytes: bytes as i64, keys: is_live.into() };
-                });
+            let mut add = |key: &[u8], bytes, is_live| size += Size::of_key(key.len(), bytes, is_live);
+            let counted = machine.store().visit_sizes(prefix.as_bytes(), revision, OVERHEAD_BYTES, &mut add);
             // It fails only if a later compaction has overtaken it, which asks for another count.
             if counted.is_ok() {
                 self.ledger.lock().finish_count(&prefix, size);
@@ -154,7 +165,9 @@ impl Sharing {
         let machine = self.database.owned_machine();
         let mut largest = LargestPrefix::default();
         let store = machine.store();
-        store.visit_sizes(b"", store.revision(), &mut |key, bytes, _| largest.add(key, bytes)).ok()?;
+        store
+            .visit_sizes(b"", store.revision(), OVERHEAD_BYTES, &mut |key, bytes, _| largest.add(key, bytes))
+            .ok()?;
         let (prefix, bytes) = largest.finish();
         (bytes > 0).then(|| (shown_key(&prefix), bytes))
     }

@@ -142,18 +142,10 @@ impl Sharing {
 
     /// The connections, users and limits of this member. The cost is linear in their number and that of watchers.
     pub(crate) fn report(&self) -> Report {
-        let now_ms = self.clock.now_ms();
-        let limits = self.ledger.lock().uses(now_ms);
-        let malformed = self.malformed.lock().clone();
         Report {
-            member: self.member_name.clone(),
-            uptime_ms: now_ms,
             connections: self.connections().into_values().collect(),
             users: self.users(),
-            limits,
-            malformed,
-            settings: self.settings.clone(),
-            ..Report::default()
+            ..self.all_limits()
         }
     }
 
@@ -184,9 +176,11 @@ impl Sharing {
     pub(super) fn users(&self) -> Vec<User> {
         let tenants: Vec<_> = self.tenants.read().values().chain([&self.anonymous]).cloned().collect();
         let user = |tenant: Arc<Tenant>| {
+            let standing = self.standing_of(&tenant.name);
             let ledger = self.ledger.lock();
             User {
                 user: tenant.name.to_string(),
+                standing,
                 traffic: traffic(&tenant.counts),
                 written_bytes: tenant.written_bytes.load(Relaxed),
                 leases: ledger.used(Kind::Leases, &tenant.name),
