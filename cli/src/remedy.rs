@@ -8,6 +8,7 @@ use oxetcd_gotext::{hint, number::NumberError};
 const COMPACTED: &str = "that history is deleted; use a later revision";
 const FUTURE_REVISION: &str = "`etcdctl endpoint status -w fields` shows the current revision";
 pub(crate) const FORMATS: &str = "the formats are simple, fields, json, protobuf and table";
+pub(crate) const LIMITS: &str = "`etcdctl limit list` shows the limits and their use";
 pub(crate) const LEASE_ID: &str = "a lease ID is hexadecimal; `etcdctl lease list` shows them";
 pub(crate) const MEMBER_ID: &str =
     "a member ID is hexadecimal; it is the first column of `etcdctl member list`";
@@ -37,6 +38,9 @@ pub(crate) fn of(error: &(dyn std::error::Error + 'static)) -> Option<&'static s
     let error = call_error(error)?;
     if error.exceeds_send_limit() {
         return Some("raise --max-request-bytes, here and on the members");
+    }
+    if error.exceeded_limit().is_some() {
+        return Some(LIMITS);
     }
     let Some(kind) = error.kind() else { return wrong_port(&error.message()) };
     Some(match kind {

@@ -84,6 +84,11 @@ pub async fn run(root: &'static Command, args: Vec<Vec<u8>>, out: Output) -> u8 
         if let Some(word) = matches.args.first().filter(|_| !matches.bool(&HELP)) {
             out.flush();
             report::unknown_subcommand(&found.path, &String::from_utf8_lossy(word));
+            // etcd's groups of commands succeed here. A script must not take a mistake in ours for a success.
+            if found.command().usage_exit_code != 1 {
+                errln!("Error: unknown command {} for {}", quote(word), quote(found.full_name()));
+                return out.finish(found.command().usage_exit_code);
+            }
         }
         return out.finish(0);
     };

@@ -213,7 +213,7 @@ impl Session {
 
     /// A client for a command that makes many calls, each with the command timeout. Unless flags set limits,
     /// only the server limits requests, and responses that would take much memory fail, so that the caller
-    /// asks for less.
+    /// asks for less. A limit on a rate only slows the calls, and a member that has not answered is avoided.
     pub(crate) async fn connect_for_batches(&self) -> Result<Client, Failure> {
         let mut config = self.config.clone();
         let default = Config::new(self.endpoints.clone());
@@ -221,9 +221,13 @@ impl Session {
         if config.max_send_bytes == default.max_send_bytes {
             config.max_send_bytes = default.max_receive_bytes;
         }
-        let client =
-            connectivity::connect(config).await.map_err(|error| Failure::new(exit::BAD_CONNECTION, error))?;
-        Ok(client.with_timeout(self.deadline().duration_since(Instant::now())))
+        let client = log_in_within_rate(config).await?;
+        Ok(client.for_batches().with_timeout(self.deadline().duration_since(Instant::now())))
+    }
+
+    /// As [`Session::connect`], but waits if the rate of the user refuses the login.
+    pub(crate) async fn connect_within_rate(&self) -> Result<Client, Failure> {
+        log_in_within_rate(self.config.clone()).await
     }
 
     /// The largest response that a client for batches accepts.
@@ -297,6 +301,16 @@ impl Session {
             urls.extend(safe);
         }
         Ok(urls)
+    }
+}
+
+/// Connects, and repeats the login while the user's rate refuses it. The member delays each refusal.
+async fn log_in_within_rate(config: Config) -> Result<Client, Failure> {
+    loop {
+        match connectivity::connect(config.clone()).await {
+            Err(error) if error.exceeds_rate() => {}
+            result => return result.map_err(|error| Failure::new(exit::BAD_CONNECTION, error)),
+        }
     }
 }
 

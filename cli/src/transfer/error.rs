@@ -65,7 +65,8 @@ pub(crate) enum Problem {
     #[error("more than {0} bytes that are neither a key nor a value")]
     TooLong(usize),
     #[error(
-        "unknown field {:.100}; expected lines such as {{\"key\":\"/a\",\"value\":\"1\"}}, as `etcdctl export` writes them",
+        "unknown field {:.100}; each key is an object such as {{\"key\":\"/a\",\"value\":\"1\"}}. To store files \
+         as they are, import their directory",
         quote(.0)
     )]
     UnknownField(String),

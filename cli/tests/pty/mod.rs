@@ -13,6 +13,7 @@ mod coordination;
 mod datastore;
 mod dead_members;
 mod deadline;
+mod deployments;
 mod directories;
 mod discovery;
 mod elsewhere;

@@ -1,6 +1,6 @@
 //! `rollback` and `import --prune`: the prefix comes to equal its source, and no other client's write is lost.
 //!
-//! covers: etcdctl rollback --dry-run --exit-code --if-unchanged-since --to-rev --to-time --yes
+//! covers: etcdctl rollback --all --dry-run --exit-code --fingerprint --if-unchanged-since --to-rev --to-time --yes
 //! covers: etcdctl import --exit-code --if-unchanged-since --prune --yes
 
 use super::{
@@ -99,6 +99,10 @@ fn a_rollback_gives_the_unleased_keys_of_any_retained_revision_and_is_idempotent
         let compacted = *states.keys().nth(states.len() / 4).expect("a revision");
         store.ok(&format!("compaction {compacted}"));
         for (revision, mut expected) in states.split_off(&compacted) {
+            if model.is_empty() && expected.is_empty() {
+                store.fails(&format!("rollback {prefix} --to-rev {revision}"), 1, "there is no key");
+                continue;
+            }
             // A key that is or was leased stays as it is.
             let is_leased =
                 |key: &Vec<u8>| [&model, &expected].iter().any(|keys| keys.get(key).is_some_and(|key| key.1));
@@ -114,7 +118,10 @@ fn a_rollback_gives_the_unleased_keys_of_any_retained_revision_and_is_idempotent
             prop_assert_eq!(store.keys(&prefix), values);
             prop_assert_eq!(shown.contains("skipped: leased"), !skipped.is_empty());
             let applied = store.revision();
-            store.ok(&rollback);
+            // If the rollback has emptied the prefix, no key matches now or then.
+            if !model.is_empty() {
+                store.ok(&rollback);
+            }
             prop_assert_eq!(store.revision(), applied);
         }
         Ok(())
@@ -228,7 +235,6 @@ fn pruning_needs_a_separator_and_spares_leased_keys_and_limits() {
     store.fails("import f --overwrite --prune", 128, "need a prefix");
     store.fails("import f --overwrite --prune --prefix /m", 128, "ends in a separator");
     store.fails("import f --prune --prefix / --exit-code", 128, "needs --dry-run");
-    store.fails("rollback /config --to-rev 1", 128, "such as \"/config/\"");
     let plan: Value =
         serde_json::from_str(&store.ok("import f --overwrite --prune --prefix / -w json")).expect("JSON");
     let keys = [("/m", "replace"), ("/a", "create"), ("/b", "delete"), ("/leader", "skip")];
@@ -266,4 +272,38 @@ fn emptying_a_prefix_needs_confirmation() {
     store.put("/c/a", "");
     store.ok("import empty --dest-prefix /c/ --prune --yes");
     assert!(store.keys("/c/").is_empty());
+}
+
+#[test]
+fn a_rollback_covers_one_key_or_all_keys_and_fails_if_none_matches() {
+    let store = Store::start(&[]);
+    store.put("/r/10", "good");
+    store.put("plain", "good");
+    let good = store.put("/r/1", "good");
+    for key in ["/r/1", "/r/10", "/r/1/new", "-dash"] {
+        store.put(key, "bad");
+    }
+    store.write(PutRequest::new("/r/leader", "").with_lease(store.grant()));
+    let rollback = |argument: &str| format!("rollback --to-rev {good} {argument}");
+    let value = |key| store.keys(key).remove(&b""[..]).map(|value| String::from_utf8(value).expect("text"));
+
+    let shown = store.ok(&rollback("/r/1"));
+    assert_eq!(["/r/1", "/r/10", "/r/1/new"].map(|key| value(key).expect("a key")), ["good", "bad", "bad"]);
+    store.ok(printed_command(&shown, "To undo it"));
+    assert_eq!(value("/r/1").as_deref(), Some("bad"));
+    let shown = store.ok(&rollback("-- -dash"));
+    assert!(value("-dash").is_none() && shown.contains(" -- -dash\n"), "{shown}");
+
+    store.fails(&rollback("/r"), 1, "name the prefix \"/r/\"");
+    store.fails(&rollback("/typo"), 1, &format!("there is no key \"/typo\", now or at revision {good}\n"));
+    store.fails(&rollback("/typo/"), 1, "there is no key in \"/typo/\"");
+    store.fails(&rollback("/r/leader"), 1, "has a lease");
+    store.fails(&rollback(""), 128, "--all");
+    store.fails(&rollback("--all /r/"), 128, "or --all");
+    store.fails(&rollback("/r/1 --if-unchanged-since 1 --fingerprint 0"), 1, "conflict");
+
+    store.write(DeleteRangeRequest::prefix(""));
+    let shown = store.ok(&rollback("--all"));
+    assert_eq!(store.keys("").into_values().collect::<Vec<_>>(), [b"good"; 3]);
+    assert!(shown.contains("etcdctl rollback --all --to-rev") && shown.contains(" --yes\n"), "{shown}");
 }

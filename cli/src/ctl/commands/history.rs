@@ -23,7 +23,7 @@ use oxetcd_api::{
     etcdserverpb::{RangeRequest, StatusRequest, WatchCreateRequest},
     mvccpb::{Event, KeyValue, event::EventType},
 };
-use oxetcd_client::{Client, Error};
+use oxetcd_client::{Client, Error, ErrorKind};
 use std::time::Duration;
 
 /// After this long without an event, the member is asked whether the watch has caught up.
@@ -75,7 +75,7 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
         is_empty: true,
     };
     // A watch ends with the time limit of its client, so it needs a client without one.
-    let watching = session.connect().await?;
+    let watching = session.connect_within_rate().await?.require_leader();
     let mut request = WatchCreateRequest {
         key: key.clone(),
         range_end: range_end.clone(),
@@ -154,7 +154,8 @@ async fn list_changes(
     if request.start_revision > end {
         return Ok(None);
     }
-    let watcher = watching.watcher().with_backpressure();
+    let mut request = request.clone();
+    let mut watcher = watching.watcher().with_backpressure();
     let mut watch = watcher.watch(request.clone());
     loop {
         let Ok(update) = tokio::time::timeout(quiet_time, watch.next()).await else {
@@ -169,11 +170,22 @@ async fn list_changes(
             Some(_) if response.compact_revision > request.start_revision => {
                 return Ok(Some(response.compact_revision));
             }
+            // The member is cut off, or the user is over its rate. The next stream goes to the next member.
+            Some(error) if error.kind() == Some(ErrorKind::NoLeader) || error.exceeds_rate() => {
+                tokio::time::sleep(QUIET_TIME).await;
+                current_revision(client, request.key.clone()).await?;
+                watcher = watching.watcher().with_backpressure();
+                watch = watcher.watch(request.clone());
+                continue;
+            }
             Some(error) => return Err(failed(error)),
             None => {}
         }
         let events = &response.events;
         listing.print(&events[..events.partition_point(|event| revision_of(event) <= end)]).await;
+        if let Some(last) = events.last() {
+            request.start_revision = revision_of(last) + 1;
+        }
         let progress = response.header.filter(|_| update.is_progress()).map(|header| header.revision);
         if events.last().map(revision_of).or(progress).is_some_and(|reached| reached >= end) {
             return Ok(None);

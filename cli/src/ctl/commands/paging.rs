@@ -37,17 +37,20 @@ pub(super) async fn current_revision(client: &Client, key: Bytes) -> Result<i64,
 }
 
 /// The keys of a range, one at a time.
-pub(super) struct Keys<'a> {
+pub(crate) struct Keys<'a> {
     pages: Pages<'a>,
     page: std::vec::IntoIter<KeyValue>,
     has_more: bool,
 }
 
 impl<'a> Keys<'a> {
-    /// The keys with `prefix` at `revision`, where 0 is the current revision.
-    pub(super) fn with_prefix(client: &'a Client, prefix: &Bytes, revision: i64) -> Self {
-        let pages = Pages::new(client, RangeRequest { revision, ..RangeRequest::prefix(prefix.clone()) });
-        Keys { pages, page: Vec::new().into_iter(), has_more: true }
+    pub(super) fn new(client: &'a Client, request: RangeRequest) -> Self {
+        Keys { pages: Pages::new(client, request), page: Vec::new().into_iter(), has_more: true }
+    }
+
+    /// The revision that is read, once [`Keys::next`] has returned.
+    pub(super) fn revision(&self) -> i64 {
+        self.pages.revision()
     }
 
     pub(super) async fn next(&mut self) -> Result<Option<KeyValue>, Failure> {

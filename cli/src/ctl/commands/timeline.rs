@@ -1,7 +1,7 @@
 //! Translates between times and revisions, by asking the members' route `/timeline`.
 //!
 //! Each member has its own samples, with gaps where it was down. So a question goes to one endpoint after the
-//! other, until it is answered.
+//! other, until it is answered. An endpoint that has failed, or has waited in vain for a sample, is not asked again.
 
 use super::failed;
 use crate::{args::Failure, ctl::Session, time};
@@ -13,11 +13,14 @@ use oxetcd_client::{
     internal::{Endpoint, http_exchange},
 };
 use serde::Deserialize;
+use std::time::{Duration, Instant};
 
 /// The most revisions that a member accepts in one request.
 const MAX_REVISIONS: usize = 500;
 /// Clocks that differ by no more than this count as equal.
 const MAX_SKEW_MS: i64 = 1000;
+/// How long a member waits for its next sample. Only a member without a quorum waits that long.
+const SAMPLE_WAIT: Duration = Duration::from_secs(2);
 
 #[derive(Debug, thiserror::Error)]
 enum TimelineError {
@@ -57,7 +60,7 @@ pub(super) struct Timeline<'a> {
 impl<'a> Timeline<'a> {
     /// Uses the login of `client`.
     pub(super) fn new(session: &'a Session, client: &Client) -> Self {
-        Timeline { session, token: client.token(), endpoints: session.endpoints().to_vec() }
+        Timeline { session, token: client.token(), endpoints: client.responsive_endpoints() }
     }
 
     /// The revision at `time`, which is also announced on standard error.
@@ -73,7 +76,8 @@ impl<'a> Timeline<'a> {
                     format!("the member was down or cut off, and knows only that it was from {earliest} to {latest}")
                 }
                 RevisionAt { earliest: Some(_), .. } => "the member has no sample that new".to_owned(),
-                _ => "the member's times begin later, after its first startup, a compaction or a jump of its clock"
+                _ => "the member's times begin later, after its first startup, a restore, a compaction or a jump of its \
+                      clock. Older states are in snapshots, and in the archive of continuous backups"
                     .to_owned(),
             };
             return Err(failed(format!(
@@ -93,7 +97,13 @@ impl<'a> Timeline<'a> {
     pub(super) async fn bounds_at(&mut self, time: Timestamp) -> Result<RevisionAt, Failure> {
         let mut best: Result<RevisionAt, Failure> = Err(failed("there are no endpoints"));
         for endpoint in self.endpoints.clone() {
-            match (self.ask_at(&endpoint, time.as_millisecond()).await, &best) {
+            let began = Instant::now();
+            let answer = self.ask_at(&endpoint, time.as_millisecond()).await;
+            let is_in_vain = |at: &RevisionAt| at.revision.is_none() && began.elapsed() >= SAMPLE_WAIT;
+            if answer.as_ref().map_or(true, is_in_vain) && self.endpoints.len() > 1 {
+                self.endpoints.retain(|other| *other != endpoint);
+            }
+            match (answer, &best) {
                 (Ok(at), _) if at.revision.is_some() => return Ok(at),
                 (Ok(at), Ok(known)) if at.earliest <= known.earliest => {}
                 (Ok(at), _) => best = Ok(at),
@@ -129,12 +139,18 @@ impl<'a> Timeline<'a> {
             let list = revisions.iter().map(i64::to_string).collect::<Vec<_>>().join(",");
             let mut index = 0;
             while index < self.endpoints.len() && times_ms.contains(&None) {
+                let began = Instant::now();
                 match self.ask(&self.endpoints[index].clone(), &format!("revisions={list}")).await {
                     Ok(answer) => {
                         for (known, told) in times_ms.iter_mut().zip(answer.times_ms) {
                             *known = known.or(told);
                         }
-                        index += 1;
+                        let is_in_vain = times_ms.contains(&None) && began.elapsed() >= SAMPLE_WAIT;
+                        if is_in_vain && self.endpoints.len() > 1 {
+                            self.endpoints.remove(index);
+                        } else {
+                            index += 1;
+                        }
                     }
                     Err(error) => {
                         self.endpoints.remove(index);
@@ -153,7 +169,7 @@ impl<'a> Timeline<'a> {
         let mut response = self.send(endpoint, query).await.map_err(failed)?;
         // The token can expire during a long listing.
         if response.status() == StatusCode::UNAUTHORIZED
-            && let Ok(client) = self.session.connect().await
+            && let Ok(client) = self.session.connect_within_rate().await
         {
             self.token = client.token();
             response = self.send(endpoint, query).await.map_err(failed)?;

@@ -5,7 +5,8 @@ mod input;
 use super::{
     bad_args,
     reconcile::{
-        self, DRY_RUN, EXIT_CODE, Existing, Goal, IF_UNCHANGED_SINCE, Leases, Policy, Prune, Run, YES,
+        self, DRY_RUN, EXIT_CODE, Existing, FINGERPRINT, Goal, IF_UNCHANGED_SINCE, Leases, Policy, Prune,
+        Run, Scope, YES,
     },
 };
 use crate::{
@@ -57,6 +58,7 @@ pub(super) static IMPORT: Command = Command {
         &DEST_PREFIX,
         &DRY_RUN,
         &EXIT_CODE,
+        &FINGERPRINT,
         &IF_UNCHANGED_SINCE,
         &LEASES,
         &LEASE_TTL,
@@ -111,7 +113,7 @@ async fn run(invocation: &mut Invocation) -> Result<bool, Failure> {
     session.read_credentials(matches, prompt)?;
 
     // An interrupted import has itself changed the prefix, so `--if-unchanged-since` would refuse to resume it.
-    let omitted = [&IF_UNCHANGED_SINCE, &DRY_RUN, &EXIT_CODE].map(|flag| flag.name);
+    let omitted = [&IF_UNCHANGED_SINCE, &FINGERPRINT, &DRY_RUN, &EXIT_CODE, &YES].map(|flag| flag.name);
     let flags = IMPORT.flags.iter().copied().filter(|flag| !omitted.contains(&flag.name));
     let resume = run.command_line.import(&path, matches, flags);
     // Files have no leases, so for a directory the flag can only mean those in the cluster.
@@ -119,7 +121,8 @@ async fn run(invocation: &mut Invocation) -> Result<bool, Failure> {
         if is_directory && policy.leases == Leases::Skip { Leases::SkipEither } else { policy.leases };
     let policy = Policy { leases, has_rounded_leases: contents.has_rounded_leases(), ..policy };
     let client = session.connect_for_batches().await?;
-    run.reconcile(&session, &client, Goal { source, policy, prefix, prune }, &resume).await
+    let goal = Goal { source, policy, scope: prefix.map(Scope::Prefix), prune };
+    run.reconcile(&session, &client, goal, resume).await
 }
 
 fn load_directory(path: &[u8], options: Options, prefixes: &Prefixes) -> Result<Spool, Failure> {

@@ -1,10 +1,12 @@
 //! Writes the commands that resume or undo a run, for pasting into a shell.
 
+use super::scope::Scope;
 use crate::{
     args::{Flag, Matches, Value},
     ctl::global::{self, AUTH_JWT_TOKEN, PASSWORD, USER, WRITE_OUT},
 };
 use oxetcd_gotext::words::shell_word;
+use std::fmt;
 
 /// The variables that select a cluster. They may have been set for this one command.
 const VARIABLES: [&str; 4] =
@@ -19,8 +21,8 @@ pub(crate) struct CommandLine {
 }
 
 impl CommandLine {
-    /// Leaves out passwords and tokens.
-    pub(super) fn new(matches: &Matches) -> Self {
+    /// Leaves out passwords and tokens. Call it before the session adds the environment to `matches`.
+    pub(crate) fn new(matches: &Matches) -> Self {
         let omitted = [&AUTH_JWT_TOKEN, &PASSWORD, &USER, &WRITE_OUT].map(|flag| flag.name);
         let mut flags =
             words(matches, global::ALL.iter().copied().filter(|flag| !omitted.contains(&flag.name)));
@@ -34,8 +36,12 @@ impl CommandLine {
         CommandLine { variables: VARIABLES.into_iter().filter_map(assignment).collect(), flags }
     }
 
-    pub(crate) fn rollback(&self, prefix: &[u8], revision: i64) -> String {
-        format!("{}etcdctl rollback {} --to-rev {revision}{}", self.variables, shell_word(prefix), self.flags)
+    pub(crate) fn rollback(&self, scope: &Scope, revision: i64) -> Suggestion {
+        let flags = format!(" --to-rev {revision}");
+        match scope {
+            Scope::Prefix(prefix) if prefix.is_empty() => self.suggest("rollback --all", None, &flags),
+            _ => self.suggest("rollback", Some(scope.name()), &flags),
+        }
     }
 
     /// An import of `path`, with those of `flags` that are set in `matches`.
@@ -44,9 +50,45 @@ impl CommandLine {
         path: &[u8],
         matches: &Matches,
         flags: impl Iterator<Item = &'a Flag>,
-    ) -> String {
-        let flags = words(matches, flags);
-        format!("{}etcdctl import {}{flags}{}", self.variables, shell_word(path), self.flags)
+    ) -> Suggestion {
+        self.suggest("import", Some(path), &words(matches, flags))
+    }
+
+    /// Any `command`. Each of `flags` begins with a space.
+    pub(crate) fn suggest(&self, command: &str, argument: Option<&[u8]>, flags: &str) -> Suggestion {
+        let mut words = format!("{}etcdctl {command}", self.variables);
+        let mut end = String::new();
+        match argument {
+            Some(argument @ [b'-', _, ..]) => end = format!(" -- {}", shell_word(argument)),
+            Some(argument) => words += &format!(" {}", shell_word(argument)),
+            None => {}
+        }
+        Suggestion { words: words + flags + &self.flags, end }
+    }
+}
+
+/// A command to paste, to which flags can be added.
+#[derive(Clone)]
+pub(crate) struct Suggestion {
+    words: String,
+    /// An argument that looks like a flag, and so must come last.
+    end: String,
+}
+
+impl Suggestion {
+    /// Adds `flags` if `is_needed`.
+    #[must_use]
+    pub(super) fn with(mut self, flags: &str, is_needed: bool) -> Self {
+        if is_needed {
+            self.words += &format!(" {flags}");
+        }
+        self
+    }
+}
+
+impl fmt::Display for Suggestion {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{}{}", self.words, self.end)
     }
 }
 

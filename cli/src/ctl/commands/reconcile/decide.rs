@@ -4,10 +4,11 @@ use super::error::ReconcileError;
 use crate::transfer::Record;
 use bytes::Bytes;
 use oxetcd_api::{
-    etcdserverpb::{LeaseTimeToLiveRequest, RangeRequest, TxnRequest, response_op::Response},
+    etcdserverpb::{LeaseTimeToLiveRequest, RangeRequest, TxnRequest, TxnResponse, response_op::Response},
     mvccpb::KeyValue,
 };
-use oxetcd_client::{Client, Error};
+use oxetcd_client::{Client, Code, Error};
+use prost::Message as _;
 use std::{
     collections::{HashMap, hash_map::Entry},
     hash::{BuildHasher as _, RandomState},
@@ -92,6 +93,16 @@ impl Step {
         }
     }
 
+    /// A put that changes only the revision of `kv`.
+    pub(super) fn rewrite(kv: KeyValue) -> Step {
+        Step {
+            record: Record { key: kv.key, value: kv.value, ..Record::default() },
+            action: Action::Replace.into(),
+            mod_revision: kv.mod_revision,
+            ..Step::default()
+        }
+    }
+
     pub(super) fn writes(&self) -> bool {
         matches!(self.action(), Action::Create | Action::Replace | Action::Delete)
     }
@@ -110,6 +121,13 @@ fn is_equal(record: &Record, kv: &KeyValue) -> bool {
     kv.value == record.value && (kv.lease == 0) == (record.lease == 0)
 }
 
+/// Sends a transaction that changes nothing, and so may be repeated at another member.
+pub(super) async fn send_again_if_lost(client: &Client, txn: TxnRequest) -> Result<TxnResponse, Error> {
+    let response = client.call_encoded("/etcdserverpb.KV/Txn", txn, true).await?;
+    TxnResponse::decode(response)
+        .map_err(|error| Error::Rpc { code: Code::Internal, message: error.to_string() })
+}
+
 /// Reads the keys of `batch` at `revision`, where 0 is the current one. Also returns the cluster's revision.
 pub(super) async fn read_keys(
     client: &Client,
@@ -118,7 +136,7 @@ pub(super) async fn read_keys(
 ) -> Result<(Vec<Option<KeyValue>>, i64), Error> {
     let read = |record: &Record| RangeRequest { revision, ..RangeRequest::key(record.key.clone()) }.into();
     let success = batch.iter().map(AsRef::as_ref).map(read).collect();
-    let response = client.txn(TxnRequest { success, ..TxnRequest::default() }).await?;
+    let response = send_again_if_lost(client, TxnRequest { success, ..TxnRequest::default() }).await?;
     let found = response.responses.into_iter().map(|operation| match operation.response {
         Some(Response::ResponseRange(mut range)) => range.kvs.pop(),
         _ => None,

@@ -6,10 +6,12 @@ use crate::{
     exit,
     go::quote::quote,
     print::{counted, one_line, padded_hex},
+    remedy,
     transfer::{InputError, Record, Spool},
 };
 use bytes::Bytes;
 use oxetcd_client::{Error, ErrorKind};
+use oxetcd_sharing::Limit;
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ReconcileError {
@@ -42,6 +44,16 @@ pub(super) enum ReconcileError {
     Contended(NamedKeys),
     #[error("conflict: the prefix has changed since revision {0}, in {1}")]
     ChangedSince(i64, NamedKeys),
+    #[error(
+        "conflict: the prefix has changed since revision {0}: keys were deleted, or this is not the store that was reviewed"
+    )]
+    NotAsReviewed(i64),
+    #[error(
+        "conflict: so many leased keys are being written under the prefix that --if-unchanged-since cannot be checked"
+    )]
+    NeverStill,
+    #[error("{limit}; the plan needs {needed}")]
+    NoRoom { limit: Limit, needed: u64 },
 }
 
 impl From<Failure> for ReconcileError {
@@ -66,6 +78,7 @@ impl ReconcileError {
     pub(super) fn into_failure(self, outcome: &str) -> Failure {
         let failure = match self {
             ReconcileError::Failed(failure) => failure,
+            ReconcileError::NoRoom { .. } => Failure::new(exit::ERROR, self).with_hint(remedy::LIMITS),
             ReconcileError::Input(_) => Failure::new(exit::IO, self),
             ReconcileError::UnknownTtl(_) | ReconcileError::RoundedLease(_) => {
                 Failure::new(exit::INVALID_INPUT, self)

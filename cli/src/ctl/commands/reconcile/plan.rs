@@ -1,28 +1,27 @@
 //! Compares a source with the cluster. Nothing here writes to the cluster.
 
 use super::{
-    super::paging::{Keys, current_revision},
+    super::paging::current_revision,
     batches::Batches,
     decide::{Action, Planner, Policy, Step},
     error::{NamedKeys, ReconcileError},
     report::{Summary, show_step},
+    scope::Scope,
 };
 use crate::{
     print::Output,
     progress,
-    transfer::{InputError, Record, Spool, is_dot_file, is_reserved},
+    transfer::{InputError, Record, Spool, is_dot_file},
 };
-use bytes::Bytes;
-use oxetcd_api::mvccpb::KeyValue;
 use oxetcd_client::Client;
 
 /// The state that the cluster is to have.
 pub(crate) struct Goal {
     pub(crate) source: Spool,
     pub(crate) policy: Policy,
-    /// The prefix that the user has named. All keys of the source have it.
-    pub(crate) prefix: Option<Bytes>,
-    /// Set if the keys under `prefix` that the source lacks are deleted.
+    /// The key or the prefix that the user has named. All keys of the source are in it.
+    pub(crate) scope: Option<Scope>,
+    /// Set if the keys in `scope` that the source lacks are deleted.
     pub(crate) prune: Option<Prune>,
 }
 
@@ -36,8 +35,7 @@ pub(crate) enum Prune {
 
 /// The differences between a source and the cluster.
 pub(super) struct Plan {
-    /// A step for each key that is not unchanged. Deletions come last, so that an interrupted run leaves too
-    /// many keys rather than too few.
+    /// A step for each key that is not unchanged.
     pub(super) steps: Spool<Step>,
     pub(super) summary: Summary,
     /// The cluster's revision when the comparison began. A plan that prunes compares with exactly this revision.
@@ -72,11 +70,11 @@ pub(super) async fn make(
     goal: &mut Goal,
     diff: Option<&Output>,
 ) -> Result<Plan, ReconcileError> {
-    let Goal { source, policy, prefix, prune } = goal;
-    let pruned = prefix.as_ref().zip(*prune);
+    let Goal { source, policy, scope, prune } = goal;
+    let pruned = scope.as_ref().zip(*prune);
     // Only pruning needs one revision. An import without it is not stopped by a compaction.
     let pinned = match pruned {
-        Some((prefix, _)) => current_revision(client, prefix.clone()).await?,
+        Some((scope, _)) => current_revision(client, scope.range().key).await?,
         None => 0,
     };
     let mut plan = Plan { steps: Spool::new()?, summary: Summary::default(), revision: pinned };
@@ -98,18 +96,18 @@ pub(super) async fn make(
         steps.into_iter().try_for_each(|step| plan.add(step, diff))?;
     }
     drop(batches);
-    let Some((prefix, prune)) = pruned else { return Ok(plan) };
+    let Some((scope, prune)) = pruned else { return Ok(plan) };
 
     let mut source_keys = source.sorted_keys()?;
     let mut source_key = source_keys.next().transpose()?;
-    let mut cluster = Keys::with_prefix(client, prefix, pinned);
+    let mut cluster = scope.keys(client, pinned);
     while let Some(kv) = cluster.next().await? {
         while source_key.as_ref().is_some_and(|key| *key < kv.key) {
             source_key = source_keys.next().transpose()?;
         }
         let is_kept = source_key.as_ref() == Some(&kv.key)
-            || is_reserved(&kv.key, prefix)
-            || prune == Prune::ExceptDotFiles && is_dot_file(&kv.key[prefix.len()..]);
+            || scope.reserves(&kv.key)
+            || prune == Prune::ExceptDotFiles && is_dot_file(&kv.key[scope.name().len()..]);
         if !is_kept {
             plan.add(Step::prune(kv), diff)?;
         }
@@ -123,44 +121,4 @@ pub(super) async fn verify(client: &Client, goal: &mut Goal) -> Result<(), Recon
         |step: &Step| (step.writes() || step.action() == Action::Conflict) && step.record.lease == 0;
     let changed = NamedKeys::of(&mut make(client, goal, None).await?.steps, differs)?;
     if changed.is_empty() { Ok(()) } else { Err(ReconcileError::Contended(changed)) }
-}
-
-/// Fails if a key with `prefix` was written or deleted after `revision`. Leased keys come and go by themselves,
-/// so they count only if `plan` overwrites them.
-pub(super) async fn check_unchanged(
-    client: &Client,
-    prefix: &Bytes,
-    revision: i64,
-    plan: &mut Plan,
-) -> Result<(), ReconcileError> {
-    let counts = |kv: &KeyValue| kv.lease == 0 && !is_reserved(&kv.key, prefix);
-    let next = async |keys: &mut Keys<'_>| loop {
-        match keys.next().await {
-            Ok(Some(kv)) if !counts(&kv) => {}
-            found => return found,
-        }
-    };
-    let mut changed = NamedKeys::default();
-    let mut old_keys = Keys::with_prefix(client, prefix, revision);
-    let mut new_keys = Keys::with_prefix(client, prefix, 0);
-    let explain = |message| format!("cannot check --if-unchanged-since {revision}: {message}");
-    let mut old = next(&mut old_keys).await.map_err(|failure| failure.reworded(explain))?;
-    let mut new = next(&mut new_keys).await?;
-    while let Some(key) = [&old, &new].into_iter().flatten().map(|kv| &kv.key).min().cloned() {
-        let before = old.take_if(|kv| kv.key == key).map(|kv| kv.mod_revision);
-        let after = new.take_if(|kv| kv.key == key).map(|kv| kv.mod_revision);
-        if before != after {
-            changed.add(&key, 0);
-        }
-        if before.is_some() {
-            old = next(&mut old_keys).await?;
-        }
-        if after.is_some() {
-            new = next(&mut new_keys).await?;
-        }
-    }
-    if changed.is_empty() {
-        changed = NamedKeys::of(&mut plan.steps, |step| step.writes() && step.mod_revision > revision)?;
-    }
-    if changed.is_empty() { Ok(()) } else { Err(ReconcileError::ChangedSince(revision, changed)) }
 }

@@ -4,6 +4,7 @@ use super::{
     super::diff::show_values,
     decide::{Action, Step},
     plan::Plan,
+    review::Fingerprint,
 };
 use crate::{
     go::quote::quote,
@@ -19,7 +20,7 @@ const PREVIEW_BYTES: usize = 80;
 #[derive(Debug, Default)]
 pub(super) struct Summary {
     actions: HashMap<Action, u64>,
-    leased: u64,
+    pub(super) leased: u64,
     pub(super) made_permanent: u64,
 }
 
@@ -40,6 +41,11 @@ impl Summary {
 
     pub(super) fn writes(&self) -> u64 {
         self.sum(&[Action::Create, Action::Replace, Action::Delete])
+    }
+
+    /// Whether the plan has found none of the source's keys in the cluster, and no key to delete.
+    pub(super) fn starts_from_nothing(&self) -> bool {
+        self.sum(&[Action::Replace, Action::Delete, Action::Unchanged, Action::SkipExisting]) == 0
     }
 
     /// Whether the plan deletes keys, and leaves only those that it may not touch.
@@ -111,9 +117,17 @@ pub(super) fn simple(out: &Output, summary: &Summary, is_dry_run: bool, prunes: 
 }
 
 /// Prints the counts, and each key that is not unchanged, as one JSON object.
-pub(super) fn json(out: &Output, plan: &mut Plan, is_dry_run: bool) -> Result<(), InputError> {
+pub(super) fn json(
+    out: &Output,
+    plan: &mut Plan,
+    is_dry_run: bool,
+    fingerprint: Option<Fingerprint>,
+) -> Result<(), InputError> {
     let summary = &plan.summary;
     out.write(format!(r#"{{"dry_run":{is_dry_run},"revision":{}"#, plan.revision).as_bytes());
+    if let Some(fingerprint) = fingerprint {
+        out.write(format!(r#","fingerprint":"{fingerprint}""#).as_bytes());
+    }
     for (name, count) in [
         ("created", summary.count(Action::Create)),
         ("replaced", summary.count(Action::Replace)),

@@ -1,31 +1,29 @@
-//! Has the cluster check a plan, and applies it.
+//! Applies a plan.
 
 use super::{
     super::paging::is_too_large,
     batches::Batches,
+    check::lacks_room,
     decide::{Action, Step, read_keys},
     error::{NamedKeys, ReconcileError},
+    guard::Guard,
     plan::Plan,
 };
 use crate::progress;
 use futures::future::try_join_all;
+use indicatif::ProgressBar;
 use oxetcd_api::{
     LeaseId,
     etcdserverpb::{
-        AuthStatusRequest, Compare, DeleteRangeRequest, LeaseGrantRequest, PutRequest, TxnRequest,
+        Compare, DeleteRangeRequest, LeaseGrantRequest, LeaseTimeToLiveRequest, PutRequest, TxnRequest,
     },
 };
 use oxetcd_client::{Client, Code, Error, ErrorKind};
-use prost::Message as _;
 use std::{
     collections::{HashMap, HashSet},
-    slice,
     time::Duration,
 };
 
-/// A plan above one of these limits is not tried as one transaction. Both are far above etcd's defaults.
-const MAX_ATOMIC_KEYS: u64 = 16_384;
-const MAX_ATOMIC_BYTES: usize = 16 << 20;
 /// Attempts per transaction, when a member fails.
 const ATTEMPTS: u32 = 6;
 /// Multiplied by the number of failed attempts: time to elect a leader.
@@ -34,7 +32,7 @@ const BACKOFF: Duration = Duration::from_millis(200);
 const MAX_CACHED_LEASES: usize = 100_000;
 
 /// The transaction that applies `steps`, provided that none of their keys has changed since the plan.
-fn transaction(steps: &[Step]) -> TxnRequest {
+pub(super) fn transaction(steps: &[Step]) -> TxnRequest {
     let guards =
         steps.iter().map(|step| Compare::mod_revision_eq(step.record.key.clone(), step.mod_revision));
     steps.iter().fold(TxnRequest::when(guards), |txn, step| {
@@ -47,84 +45,14 @@ fn transaction(steps: &[Step]) -> TxnRequest {
     })
 }
 
-/// Has the cluster check the sizes and permissions of `plan`, and returns whether the plan fits into one
-/// transaction. In a dry run, the user needs no permission to write.
-pub(super) async fn check(
-    client: &Client,
-    plan: &mut Plan,
-    is_dry_run: bool,
-) -> Result<bool, ReconcileError> {
-    let size = |step: &Step| transaction(slice::from_ref(step)).encoded_len();
-    let mut total_bytes = 0;
-    let mut largest: Option<(usize, Step)> = None;
-    for step in plan.writes()? {
-        let step = step?;
-        let bytes = size(&step);
-        total_bytes += bytes;
-        if largest.as_ref().is_none_or(|(most, _)| *most < bytes) {
-            largest = Some((bytes, step));
-        }
-    }
-    let Some((_, largest)) = largest else { return Ok(true) };
-    if plan.summary.writes() <= MAX_ATOMIC_KEYS && total_bytes <= MAX_ATOMIC_BYTES {
-        match probe(client, &plan.writes()?.collect::<Result<Vec<_>, _>>()?, Sizes::Real).await {
-            Ok(()) => return Ok(true),
-            Err(error) if is_too_large(&error) => {}
-            Err(_) if is_dry_run => return Ok(true),
-            // The batches below find the key.
-            Err(error) if error.kind() == Some(ErrorKind::PermissionDenied) => {}
-            Err(error) => return Err(error.into()),
-        }
-    }
-    if !is_dry_run && may_have_auth(client).await? {
-        let mut batches = Batches::new(plan.writes()?);
-        while batches
-            .next(async |batch: &[Step]| Ok(probe(client, batch, Sizes::Empty).await?))
-            .await?
-            .is_some()
-        {}
-    }
-    match probe(client, slice::from_ref(&largest), Sizes::Real).await {
-        Err(source) if !is_dry_run || is_too_large(&source) => {
-            Err(ReconcileError::refused(&largest.record, source))
-        }
-        _ => Ok(plan.summary.writes() == 1),
-    }
-}
-
-/// The sizes of the values in a probe.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Sizes {
-    Real,
-    Empty,
-}
-
-/// Sends `steps` in a transaction whose condition is never true. The cluster still checks its size and
-/// permissions, including those on the other keys of a lease. It also logs the transaction, so the values are
-/// replaced by zeros.
-async fn probe(client: &Client, steps: &[Step], sizes: Sizes) -> Result<(), Error> {
-    let mut steps = steps.to_vec();
-    for step in &mut steps {
-        step.record.value = vec![0; if sizes == Sizes::Real { step.record.value.len() } else { 0 }].into();
-    }
-    if let Some(first) = steps.first_mut() {
-        first.mod_revision = -1;
-    }
-    client.txn(transaction(&steps)).await.map(drop)
-}
-
-async fn may_have_auth(client: &Client) -> Result<bool, Error> {
-    match client.auth_status(AuthStatusRequest {}).await {
-        Ok(auth) => Ok(auth.enabled),
-        Err(Error::DeadlineExceeded) => Err(Error::DeadlineExceeded),
-        // Assume that auth is enabled: some releases answer only administrators, and old ones lack the call.
-        Err(_) => Ok(true),
-    }
-}
-
 /// Applies a plan, and keeps what is known of its progress after a failure.
 pub(super) struct Writer<'a> {
     client: &'a Client,
+    /// Set until the first transaction has succeeded.
+    guard: Option<Guard<'a>>,
+    /// What to print once the guard has passed. It names a command that would undo the winner's changes.
+    notice: Option<String>,
+    bar: ProgressBar,
     /// Leases that are known to exist.
     granted: HashSet<LeaseId>,
     /// The revision of the plan, or of the last transaction.
@@ -138,11 +66,13 @@ pub(super) struct Writer<'a> {
 }
 
 impl<'a> Writer<'a> {
-    pub(super) fn new(client: &'a Client, revision: i64) -> Self {
-        let granted = HashSet::new();
+    pub(super) fn new(client: &'a Client, revision: i64, guard: Option<Guard<'a>>) -> Self {
         Writer {
             client,
-            granted,
+            guard,
+            notice: None,
+            bar: ProgressBar::hidden(),
+            granted: HashSet::new(),
             revision,
             written: 0,
             may_have_written: false,
@@ -150,16 +80,59 @@ impl<'a> Writer<'a> {
         }
     }
 
-    pub(super) async fn apply(&mut self, plan: &mut Plan, is_atomic: bool) -> Result<(), ReconcileError> {
-        let bar = progress::phase("Writing", plan.summary.writes());
-        if is_atomic {
-            self.write(&plan.writes()?.collect::<Result<Vec<_>, _>>()?).await?;
-            bar.set_position(self.written);
-            return Ok(());
+    /// Applies `plan` in one transaction. Returns `false` if it is too large for that.
+    pub(super) async fn apply_at_once(&mut self, plan: &mut Plan) -> Result<bool, ReconcileError> {
+        match self.write(&plan.writes()?.collect::<Result<Vec<_>, _>>()?).await {
+            Err(ReconcileError::Cluster(error)) if is_too_large(&error) => Ok(false),
+            result => result.map(|()| true),
         }
-        let mut batches = Batches::new(plan.writes()?);
+    }
+
+    /// Applies `plan` in several transactions, and prints `notice` when it begins.
+    ///
+    /// Deletions come last, so that an interrupted run leaves too many keys rather than too few. They come earlier
+    /// only if a limit on keys needs their room.
+    pub(super) async fn apply_in_parts(
+        &mut self,
+        plan: &mut Plan,
+        notice: String,
+    ) -> Result<(), ReconcileError> {
+        match self.guard {
+            Some(_) => self.notice = Some(notice),
+            None => errln!("{notice}"),
+        }
+        let bar = progress::phase("Writing", plan.summary.writes());
+        self.bar = ProgressBar::clone(&bar);
+        let result = self.apply_in_order(plan).await;
+        self.bar = ProgressBar::hidden();
+        result
+    }
+
+    async fn apply_in_order(&mut self, plan: &mut Plan) -> Result<(), ReconcileError> {
+        self.apply_all(plan, Action::Replace, 0).await?;
+        let replaced = self.written;
+        match self.apply_all(plan, Action::Create, 0).await {
+            Ok(()) => self.apply_all(plan, Action::Delete, 0).await,
+            Err(ReconcileError::Cluster(error)) if error.exceeded_limit() == Some("keys") => {
+                let created = self.written - replaced;
+                self.apply_all(plan, Action::Delete, 0).await?;
+                self.apply_all(plan, Action::Create, created as usize).await
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Applies the steps with `action`, except the first `done`.
+    async fn apply_all(
+        &mut self,
+        plan: &mut Plan,
+        action: Action,
+        done: usize,
+    ) -> Result<(), ReconcileError> {
+        let steps = plan.writes()?.filter(|step| step.as_ref().map_or(true, |step| step.action() == action));
+        let mut batches = Batches::new(steps.skip(done));
         while batches.next(async |batch: &[Step]| self.write(batch).await).await?.is_some() {
-            bar.set_position(self.written);
+            self.bar.set_position(self.written);
         }
         Ok(())
     }
@@ -184,20 +157,79 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    /// Sends the transaction. If a guard fails only because its step is done already, returns the other steps.
+    /// Sends the transaction, and returns the steps that must be sent again.
     async fn attempt(&mut self, steps: &[Step]) -> Result<Vec<Step>, ReconcileError> {
         self.grant_leases(steps).await?;
-        let response = self.client.txn(transaction(steps)).await;
-        self.may_have_written |=
-            response.as_ref().map_or_else(may_be_committed, |response| response.succeeded);
-        let response = response?;
-        if response.succeeded {
-            let revision = response.header.unwrap_or_default().revision;
-            self.has_seen_other_writes |= revision != self.revision + 1;
-            self.revision = revision;
+        let witness = self.guard.as_ref().and_then(|guard| guard.witness_for(steps)).cloned();
+        let mut txn = transaction(&[steps, witness.as_slice()].concat());
+        if let Some(guard) = &self.guard {
+            guard.add_to(&mut txn.compare);
+        }
+        let response = match self.client.txn(txn).await {
+            Ok(response) => response,
+            Err(error) => return self.handle_error(steps, witness.is_some(), error).await,
+        };
+        if !response.succeeded {
+            return self.remaining_steps(steps).await;
+        }
+        let revision = response.header.unwrap_or_default().revision;
+        self.has_seen_other_writes |= revision != self.revision + 1;
+        self.revision = revision;
+        self.note_success();
+        Ok(Vec::new())
+    }
+
+    fn note_success(&mut self) {
+        self.may_have_written = true;
+        self.guard = None;
+        if let Some(notice) = self.notice.take() {
+            self.bar.suspend(|| errln!("{notice}"));
+        }
+    }
+
+    /// Returns the steps that must be sent again after `error`, unless that ends the attempt.
+    async fn handle_error(
+        &mut self,
+        steps: &[Step],
+        has_witness: bool,
+        error: Error,
+    ) -> Result<Vec<Step>, ReconcileError> {
+        self.may_have_written |= may_be_committed(&error);
+        // etcd applies the transaction that fills its quota, and yet reports this error for it.
+        if error.kind() == Some(ErrorKind::NoSpace) && self.are_done(steps).await? {
+            self.has_seen_other_writes = true;
+            self.note_success();
             return Ok(Vec::new());
         }
+        let may_be_due_to_witness = lacks_room(&error)
+            || error.kind() == Some(ErrorKind::PermissionDenied)
+            || is_too_large(&error) && steps.len() == 1;
+        match &mut self.guard {
+            Some(guard) if has_witness && may_be_due_to_witness => {
+                guard.give_up_witness();
+                Ok(steps.to_vec())
+            }
+            _ => Err(error.into()),
+        }
+    }
+
+    async fn are_done(&self, steps: &[Step]) -> Result<bool, Error> {
+        let (found, _) = read_keys(self.client, steps, 0).await?;
+        Ok(steps.iter().zip(found).all(|(step, current)| step.is_done(current.as_ref())))
+    }
+
+    /// After a failed condition, returns the steps that are not done yet. Fails if another client has interfered.
+    async fn remaining_steps(&mut self, steps: &[Step]) -> Result<Vec<Step>, ReconcileError> {
         self.has_seen_other_writes = true;
+        // Only an earlier attempt without a response excuses a changed scope. Otherwise steps that are done are
+        // the work of another command with the same plan, which has won.
+        if self.guard.is_some() && self.may_have_written && self.are_done(steps).await? {
+            self.note_success();
+            return Ok(Vec::new());
+        }
+        if let Some(guard) = &mut self.guard {
+            guard.rescan().await?;
+        }
         let (found, _) = read_keys(self.client, steps, 0).await?;
         let mut rest = Vec::new();
         let mut changed = NamedKeys::default();
@@ -231,6 +263,11 @@ impl<'a> Writer<'a> {
 /// interruption.
 async fn ensure_lease(client: &Client, id: LeaseId, ttl: i64) -> Result<(), Error> {
     match client.lease_grant(LeaseGrantRequest { id, ttl }).await {
+        // A user at its limit is refused even a lease that exists.
+        Err(error) if error.exceeded_limit().is_some() => {
+            let lease = client.lease_time_to_live(LeaseTimeToLiveRequest { id, keys: false }).await?;
+            if lease.ttl >= 0 { Ok(()) } else { Err(error) }
+        }
         Err(error) if error.kind() != Some(ErrorKind::LeaseExists) => Err(error),
         _ => Ok(()),
     }
@@ -238,12 +275,14 @@ async fn ensure_lease(client: &Client, id: LeaseId, ttl: i64) -> Result<(), Erro
 
 /// Whether a transaction may take effect despite `error`. Only a refusal of the request itself rules that out.
 fn may_be_committed(error: &Error) -> bool {
-    !matches!(error.code(), Code::InvalidArgument | Code::PermissionDenied | Code::NotFound)
+    !matches!(
+        error.code(),
+        Code::InvalidArgument | Code::PermissionDenied | Code::NotFound | Code::ResourceExhausted
+    )
 }
 
 /// Whether to retry a transaction after `error`. That includes `LeaseNotFound`, because a lease can expire
 /// during the import.
 fn is_transient(error: &Error) -> bool {
-    matches!(error.kind(), Some(ErrorKind::LeaseNotFound | ErrorKind::TooManyRequests))
-        || matches!(error.code(), Code::Unavailable | Code::DeadlineExceeded)
+    error.kind() == Some(ErrorKind::LeaseNotFound) || error.is_transient()
 }

@@ -4,10 +4,11 @@ use super::{super::expect_args, Reports, show_rows, shown_user};
 use crate::{
     args::{Command, Failure, Invocation},
     ctl::{MAINTENANCE, Session},
+    exit,
     go::words::human_bytes,
     print::one_line,
 };
-use oxetcd_sharing::report::Connection;
+use oxetcd_sharing::report::{Connection, PATH};
 use serde::Serialize;
 use std::cmp::Reverse;
 
@@ -15,6 +16,7 @@ pub(in crate::ctl::commands) static CLIENT: Command = Command {
     group: Some(MAINTENANCE),
     long: "Shows who is connected to the cluster. The official etcdctl has no such command.",
     commands: &[&LIST],
+    usage_exit_code: exit::BAD_ARGS,
     ..Command::new("client", "Shows the clients of the cluster")
 };
 
@@ -35,7 +37,7 @@ struct Row<'a> {
 async fn list(invocation: &mut Invocation) -> Result<(), Failure> {
     expect_args(invocation, 0, "client list takes no arguments")?;
     let session = Session::begin_extension(invocation)?;
-    let reports = Reports::read(&session, &session.connect().await?).await?;
+    let reports = Reports::read(&session, &session.connect().await?, PATH).await?;
     let mut rows = Vec::new();
     for report in &reports.members {
         rows.extend(report.connections.iter().map(|connection| Row { member: &report.member, connection }));

@@ -1,24 +1,26 @@
 //! `limit`: sets, lists and removes the limits of users and prefixes.
 
 use super::{
-    super::{bad_args, expect_args, failed},
+    super::{bad_args, expect_args, failed, reconcile::CommandLine},
     Reports, show_rows,
     size::{self, Size, SizeError},
+    suspension::{self, RESUME, SUSPEND},
 };
 use crate::{
     args::{Command, Failure, Flag, Invocation},
     ctl::{MAINTENANCE, Session},
-    print::{counted, one_line},
+    exit,
+    print::{Format, counted, one_line},
 };
 use bytesize::ByteSize;
 use oxetcd_api::etcdserverpb::{
     AuthStatusRequest, AuthUserGetRequest, DeleteRangeRequest, PutRequest, RequestOp, TxnRequest,
     response_op::Response,
 };
-use oxetcd_client::Client;
+use oxetcd_client::{Client, ErrorKind};
 use oxetcd_sharing::{
     Kind,
-    report::{LimitUse, NO_COMPACTION},
+    report::{LIMITS_PATH, LINEARIZABLE, LimitUse, NO_COMPACTION, Report},
 };
 use std::collections::BTreeMap;
 
@@ -36,9 +38,10 @@ static WATCHERS: Flag = Flag::text(Kind::Watchers.name(), "", "number of watcher
 
 pub(in crate::ctl::commands) static LIMIT: Command = Command {
     group: Some(MAINTENANCE),
-    long: "Limits what a user or a prefix may use of a shared cluster. With authentication, this needs the role \
-           root, and root is never limited. The official etcdctl has no such command.",
-    commands: &[&PREFIX, &USER, &LIST, &REMOVE],
+    long: "Limits what a user or a prefix may use of a shared cluster. With authentication, only root can change \
+           limits, and root is never limited. The official etcdctl has no such command.",
+    commands: &[&PREFIX, &USER, &LIST, &REMOVE, &SUSPEND, &RESUME],
+    usage_exit_code: exit::BAD_ARGS,
     ..Command::new("limit", "Limits what users and prefixes may use")
 };
 
@@ -62,7 +65,8 @@ static USER: Command = Command {
 };
 
 static LIST: Command = Command {
-    long: "Lists each limit with its highest use on any member, and its refusals on all members since their startup.",
+    long: "Lists each limit with its highest use on any member, and its refusals on all members since their startup. \
+           A user other than root sees only its own limits, and those of the prefixes in which it may write.",
     run: Some(|invocation| Box::pin(list(invocation))),
     ..Command::new("list", "Lists the limits, their use and their refusals")
 };
@@ -78,7 +82,7 @@ fn is_size(kind: Kind) -> bool {
     matches!(kind, Kind::Bytes | Kind::WriteBytes)
 }
 
-fn subject(scope: &str, argument: &[u8]) -> Result<String, Failure> {
+pub(super) fn subject(scope: &str, argument: &[u8]) -> Result<String, Failure> {
     match str::from_utf8(argument) {
         Ok("") if scope == "user" => Err(bad_args("the user's name is empty")),
         Ok(subject) => Ok(subject.to_owned()),
@@ -108,6 +112,8 @@ async fn set(invocation: &mut Invocation) -> Result<(), Failure> {
     let Command { name: scope, flags, .. } = *invocation.command();
     expect_args(invocation, 1, &format!("limit {scope} takes one {scope}"))?;
     let subject = subject(scope, &invocation.matches.args[0])?;
+    let suspend =
+        CommandLine::new(&invocation.matches).suggest("limit suspend", Some(subject.as_bytes()), "");
     let session = Session::begin_extension(invocation)?;
     let mut success: Vec<RequestOp> = Vec::new();
     let mut new_limits = Vec::new();
@@ -133,16 +139,42 @@ async fn set(invocation: &mut Invocation) -> Result<(), Failure> {
     if scope == "user" && !new_limits.is_empty() {
         check_user(&client, &subject).await?;
     }
-    client.txn(TxnRequest { success, ..TxnRequest::default() }).await.map_err(failed)?;
-    session.out.line("OK");
+    match client.txn(TxnRequest { success, ..TxnRequest::default() }).await {
+        Err(error) if error.kind() == Some(ErrorKind::NoSpace) => {
+            let can_suspend = scope == "user" && has_auth(&client).await;
+            let advice = match can_suspend {
+                true => format!(".\nTo stop the user until then: {suspend}"),
+                false => String::new(),
+            };
+            let explain = |error| {
+                format!("{error}; a limit is a key, so it can be set only once there is room{advice}")
+            };
+            return Err(failed(error).reworded(explain));
+        }
+        result => result.map_err(failed)?,
+    };
+    confirm(&session, "OK");
     warn_of_gaps(&session, &client, new_limits.contains(&Kind::Bytes)).await;
     Ok(())
 }
 
+/// Prints the outcome of a change.
+pub(super) fn confirm(session: &Session, outcome: &str) {
+    match session.style.format {
+        Format::Json => session.out.line(serde_json::json!({ "result": outcome })),
+        _ => session.out.line(outcome),
+    }
+}
+
+/// Whether authentication is known to be enabled. A suspended client cannot ask, but may still change its limits
+/// while authentication is disabled.
+async fn has_auth(client: &Client) -> bool {
+    client.auth_status(AuthStatusRequest {}).await.is_ok_and(|status| status.enabled)
+}
+
 /// Refuses a user on whom a limit would have no effect. Without authentication, any certificate can name a user.
-async fn check_user(client: &Client, name: &str) -> Result<(), Failure> {
-    // A suspended client cannot ask, but may still change its limits while authentication is disabled.
-    if !client.auth_status(AuthStatusRequest {}).await.is_ok_and(|status| status.enabled) {
+pub(super) async fn check_user(client: &Client, name: &str) -> Result<(), Failure> {
+    if !has_auth(client).await {
         return Ok(());
     }
     let user = client.user_get(AuthUserGetRequest { name: name.to_owned() }).await.map_err(failed)?;
@@ -152,9 +184,10 @@ async fn check_user(client: &Client, name: &str) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Warns of members that may not enforce a new limit, and if a limit on bytes will only ever fill up.
-async fn warn_of_gaps(session: &Session, client: &Client, limits_bytes: bool) {
-    let reports = match Reports::read(session, client).await {
+/// Waits until the members enforce a new limit, and warns of those that may not. Also warns if a limit on bytes
+/// will only ever fill up, or does not protect the quota.
+pub(super) async fn warn_of_gaps(session: &Session, client: &Client, limits_bytes: bool) {
+    let reports = match Reports::read(session, client, &format!("{LIMITS_PATH}?{LINEARIZABLE}")).await {
         Ok(reports) => reports,
         Err(_) => {
             return errln!(
@@ -164,6 +197,15 @@ async fn warn_of_gaps(session: &Session, client: &Client, limits_bytes: bool) {
     };
     for missing in &reports.missing {
         errln!("Warning: {missing}");
+    }
+    if limits_bytes
+        && let Some((sum_bytes, quota_bytes)) = reports.members.iter().find_map(Report::overcommitment)
+    {
+        errln!(
+            "Warning: the limits allow {}, which is more than half of the quota of {}. Tenants can still fill the cluster.",
+            ByteSize(sum_bytes),
+            ByteSize(quota_bytes)
+        );
     }
     let (flag, disabled) = NO_COMPACTION;
     let retentions = || reports.members.iter().filter_map(|report| report.settings.get(flag));
@@ -190,14 +232,18 @@ async fn remove(invocation: &mut Invocation) -> Result<(), Failure> {
     let removed = response.responses.iter().filter(|operation| {
         matches!(&operation.response, Some(Response::ResponseDeleteRange(delete)) if delete.deleted > 0)
     });
-    session.out.line(format_args!("Removed {}", counted(removed.count() as u64, "limit")));
+    let was_suspended = scope == "user" && suspension::revoke_role(&client, &subject).await?;
+    confirm(
+        &session,
+        &format!("Removed {}", counted(removed.count() as u64 + u64::from(was_suspended), "limit")),
+    );
     Ok(())
 }
 
 async fn list(invocation: &mut Invocation) -> Result<(), Failure> {
     expect_args(invocation, 0, "limit list takes no arguments")?;
     let session = Session::begin_extension(invocation)?;
-    let reports = Reports::read(&session, &session.connect().await?).await?;
+    let reports = Reports::read(&session, &session.connect_for_batches().await?, LIMITS_PATH).await?;
     let mut merged = BTreeMap::new();
     for one in reports.members.iter().flat_map(|report| &report.limits) {
         let name = (one.limit.kind.scope(), &one.limit.subject, one.limit.kind);

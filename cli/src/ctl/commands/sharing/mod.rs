@@ -3,6 +3,7 @@
 mod client;
 mod limit;
 mod size;
+mod suspension;
 
 pub(super) use client::CLIENT;
 pub(super) use limit::LIMIT;
@@ -16,11 +17,11 @@ use crate::{
 use futures::future::join_all;
 use oxetcd_api::etcdserverpb::MemberListRequest;
 use oxetcd_client::Client;
-use oxetcd_diagnosis::clients::fetch;
 pub(super) use oxetcd_diagnosis::clients::shown_user;
+use oxetcd_diagnosis::clients::{ReportError, fetch};
 use oxetcd_sharing::report::Report;
 use serde::Serialize;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use unicode_width::UnicodeWidthStr as _;
 
 /// The reports of a cluster.
@@ -29,24 +30,49 @@ pub(super) struct Reports {
     pub(super) members: Vec<Report>,
     /// A sentence for each member that has given none.
     pub(super) missing: Vec<String>,
+    /// The URLs that have not answered in time.
+    silent: BTreeSet<String>,
 }
 
 impl Reports {
-    /// Reads the reports of all members. Fails if there is none.
-    pub(super) async fn read(session: &Session, client: &Client) -> Result<Reports, Failure> {
+    /// Reads the reports of all members at `route`. Fails if there is none.
+    pub(super) async fn read(session: &Session, client: &Client, route: &str) -> Result<Reports, Failure> {
+        Reports::read_except(session, client, route, &BTreeSet::new()).await
+    }
+
+    /// As [`Reports::read`], but does not wait a second time for the URLs that have not answered for these reports.
+    pub(super) async fn read_again(
+        &self,
+        session: &Session,
+        client: &Client,
+        route: &str,
+    ) -> Result<Reports, Failure> {
+        Reports::read_except(session, client, route, &self.silent).await
+    }
+
+    async fn read_except(
+        session: &Session,
+        client: &Client,
+        route: &str,
+        silent: &BTreeSet<String>,
+    ) -> Result<Reports, Failure> {
         // This call also renews an expired token.
         let list = client.with_deadline(session.deadline()).member_list(MemberListRequest::default()).await;
         let listed = list.map_err(failed)?.members;
         let token = client.token();
         // The given endpoints may reach a member whose advertised URLs do not.
         let advertised = listed.iter().flat_map(|member| &member.client_ur_ls);
-        let urls: std::collections::BTreeSet<&String> =
-            session.endpoints().iter().chain(advertised).collect();
+        let urls: BTreeSet<&String> = session.endpoints().iter().chain(advertised).collect();
         let fetches = urls.into_iter().map(async |url| {
-            (url, fetch(session.config(), url, token.as_deref(), "", session.deadline()).await)
+            if silent.contains(url) {
+                return (url, Err(ReportError::Timeout));
+            }
+            (url, fetch(session.config(), url, token.as_deref(), route, session.deadline()).await)
         });
         let fetched: BTreeMap<_, _> = join_all(fetches).await.into_iter().collect();
-        let mut reports = Reports { members: Vec::new(), missing: Vec::new() };
+        let silent = fetched.iter().filter(|(_, report)| matches!(report, Err(ReportError::Timeout)));
+        let silent = silent.map(|(url, _)| (*url).clone()).collect();
+        let mut reports = Reports { members: Vec::new(), missing: Vec::new(), silent };
         for member in listed.iter().filter(|member| !member.client_ur_ls.is_empty()) {
             let id = format!("{:x}", member.id);
             match fetched.values().flatten().find(|report| report.member_id == id) {

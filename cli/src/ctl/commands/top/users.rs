@@ -2,7 +2,7 @@
 
 use super::super::sharing::{Reports, show_rows, shown_user};
 use crate::{args::Failure, ctl::Session, go::words::human_bytes};
-use oxetcd_sharing::report::{Report, User};
+use oxetcd_sharing::report::{PATH, Report, User};
 use serde::Serialize;
 use std::{
     collections::{BTreeMap, HashMap},
@@ -44,10 +44,14 @@ pub(super) async fn run(
     redraws: bool,
 ) -> Result<(), Failure> {
     let client = session.connect().await?;
-    let mut before = Reports::read(session, &client).await?;
+    let mut before = Reports::read(session, &client, PATH).await?;
     loop {
         tokio::time::sleep(interval).await;
-        let after = Reports::read(session, &client).await?;
+        // A live view keeps asking a silent member, which may return.
+        let after = match redraws {
+            true => Reports::read(session, &client, PATH).await?,
+            false => before.read_again(session, &client, PATH).await?,
+        };
         let mut loads = loads(&before.members, &after.members);
         let window = session.out.window().filter(|_| redraws);
         let free_lines = window.map(|window| window.rows.saturating_sub(OTHER_LINES + after.missing.len()));
