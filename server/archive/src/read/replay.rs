@@ -81,10 +81,13 @@ pub(super) fn restore(
     let written = export.write(export.plan()?, Appender::new(Cancellable { file, store }));
     store.check_cancelled()?;
     written?.finish().map_err(failed)?;
-    // The directory must be gone before the output's lock is released.
+    // The database is closed before its directory is removed, or the engine would try to write the file
+    // again. The directory in turn must be gone before the output's lock is released.
+    drop(export);
+    let cursor = replay.close();
     drop(work);
     snapshot.commit().map_err(|error| failed(error.into()))?;
-    Ok(replay.cursor)
+    Ok(cursor)
 }
 
 /// A directory for the database, in which the log is replayed. Its name follows from that of `snapshot`, which is
@@ -121,6 +124,11 @@ impl Replay {
         let mut replay = Replay { machine, commits, cursor: Cursor::new(plan) };
         compaction.into_iter().try_for_each(|compaction| replay.commits.compact(compaction))?;
         Ok(replay)
+    }
+
+    /// Closes the database, and returns the position that the replay has reached.
+    fn close(self) -> Cursor {
+        self.cursor
     }
 
     fn apply(&mut self, segment: &Object, plain: Bytes) -> Result<(), Error> {
@@ -198,6 +206,15 @@ impl Commits {
             thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
         }
         Ok(())
+    }
+}
+
+impl Drop for Commits {
+    /// Waits for the commit of a restore that has failed, because the database's directory is removed next.
+    fn drop(&mut self) {
+        if let Some((thread, _)) = self.running.take() {
+            let _ = thread.join();
+        }
     }
 }
 

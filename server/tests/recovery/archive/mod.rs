@@ -86,7 +86,10 @@ impl Archive {
         etcdutl.args(["archive", command, &self.url, "-w", "json"]).args(args).envs(self.env.clone());
         let output = etcdutl.current_dir(self.dir.path()).output().expect("etcdutl starts");
         match output.status.code() {
-            Some(0) => Ok(serde_json::from_slice(&output.stdout).expect("JSON")),
+            Some(0) => {
+                assert!(!String::from_utf8_lossy(&output.stderr).contains("Error"), "{output:?}");
+                Ok(serde_json::from_slice(&output.stdout).expect("JSON"))
+            }
             Some(1) => Err(String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()),
             _ => panic!("{output:?}"),
         }
