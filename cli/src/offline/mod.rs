@@ -41,12 +41,12 @@ pub(crate) enum ReadError {
     #[error("{0}")]
     Store(#[from] oxetcd_mvcc::Error),
     #[error(
-        "{}: its database has applied entry {applied}, but its log ends at {last}, so no start accepts it. Compare the other \
-         members without it. To continue from its database instead, which may lack the last writes, see \"A damaged log\" in \
-         docs/recovery.md",
+        "{}: it has committed entry {committed}, but its log ends at {last}, so no start accepts it. {WITHOUT_LOG}",
         .data_dir.display()
     )]
-    ShortLog { data_dir: PathBuf, applied: u64, last: u64 },
+    ShortLog { data_dir: PathBuf, committed: u64, last: u64 },
+    #[error("{0}. This log may have lost acknowledged writes, so no start accepts it. {WITHOUT_LOG}")]
+    DamagedLog(Box<DatadirError>),
     #[error(
         "this member's data were found corrupt, so use another member's or a backup. To use them anyway, delete {}", .finding.display()
     )]
@@ -57,6 +57,10 @@ pub(crate) enum ReadError {
     )]
     Diverged { finding: PathBuf },
 }
+
+/// How to recover a cluster if one member's log is unusable.
+const WITHOUT_LOG: &str = "Compare the other members without it. To continue from its database instead, which may lack the \
+                           last writes, see \"A damaged log\" in docs/recovery.md";
 
 /// Refuses data that their member has found corrupt. They must not seed a new cluster, and a rewritten
 /// database could no longer be checked against its index cache.

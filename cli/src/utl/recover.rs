@@ -148,17 +148,22 @@ fn show_histories(out: &Output, members: Vec<MemberState>) -> Result<(), Failure
 
 fn inspect(dir: &Path, wal_dir: Option<&Path>, wait: Duration) -> Result<MemberState, ReadError> {
     refuse_damaged(&dir.join("member/snap"))?;
-    let survivor = Survivor::from_wal(dir, wal_dir)?;
+    let survivor = Survivor::from_wal(dir, wal_dir).map_err(|error| match error.is_damaged_log() {
+        true => ReadError::DamagedLog(Box::new(error)),
+        false => error.into(),
+    })?;
     // A member that never applied an entry has no database.
-    if !dir.join("member/snap").is_dir() {
-        return Ok(MemberState { survivor, applied: 0, revision: 0 });
-    }
-    let buffer = Offline::find_read_only(dir, wait)?.open_buffer(wait)?;
-    let applied = read_applied_index(&buffer)?;
+    let buffer = match dir.join("member/snap").is_dir() {
+        true => Some(Offline::find_read_only(dir, wait)?.open_buffer(wait)?),
+        false => None,
+    };
+    let applied = buffer.as_deref().map_or(Ok(0), read_applied_index)?;
     Offline::check_reaches(&dir.join("member/snap"), applied, survivor.snapshot_index)?;
-    if let Some(last) = short_log_end(survivor.snapshot_index, &survivor.entries, applied) {
-        return Err(ReadError::ShortLog { data_dir: dir.to_owned(), applied, last });
+    let committed = applied.max(survivor.committed);
+    if let Some(last) = short_log_end(survivor.snapshot_index, &survivor.entries, committed) {
+        return Err(ReadError::ShortLog { data_dir: dir.to_owned(), committed, last });
     }
+    let Some(buffer) = buffer else { return Ok(MemberState { survivor, applied, revision: 0 }) };
     let (store, _compaction) = Store::open(buffer, &mut |_, _| {})?;
     Ok(MemberState { survivor, applied, revision: store.revision() })
 }

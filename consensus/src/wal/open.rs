@@ -197,12 +197,16 @@ impl Wal {
 impl WalEntries {
     /// As [`Wal::read_newest`], but the entries stay on disk: the [`Replay`] has none.
     ///
+    /// The log must have been written with `keeps_entries_on_disk`, so that each append was synced. Like its
+    /// owner, this refuses zeros in place of synced records, which are no torn tail.
+    ///
     /// The handle holds no lock, and keeps no segment. If a writer opens the log later, reads may fail.
     ///
     /// # Errors
     /// As [`Wal::open`].
     pub fn open(disk: Arc<dyn Disk>, dir: &Path) -> Result<(Replay, WalEntries), WalError> {
         let (replay, tail) = scan_unused(disk.as_ref(), dir)?;
+        refuse_synced_damage(disk.as_ref(), dir, &tail)?;
         Ok((replay, WalEntries::new(disk, dir, tail.index)))
     }
 

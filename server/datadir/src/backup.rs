@@ -13,11 +13,11 @@
 
 use crate::{
     DatadirError, Export, Offline, cluster_id, encode_state, member_id, members::BACKUP_PEER_URL,
-    new_dir::NewDir, replace_file, v2_tree,
+    new_dir::NewDir, replace_file, survivor, v2_tree,
 };
 use oxetcd_api::etcdserverpb::{InternalRaftRequest, Metadata};
 use oxetcd_consensus::{
-    Disk, OsDisk, SnapStore, Wal,
+    Disk, OsDisk, SnapStore,
     driver::snapshot_record,
     raftpb::{ConfState, Entry, EntryType, HardState},
     wal::Replay,
@@ -117,7 +117,7 @@ impl Source {
         // Lock the data first: that keeps the member from starting, so the WAL cannot change.
         let data = Offline::find_read_only(&of.data_dir, wait)?;
         let engine = data.open_engine(wait)?;
-        let replay = Wal::read_newest(&OsDisk, &wal_dir)?;
+        let replay = survivor::read_log(&wal_dir)?;
         let index = meta::applied_in(&*engine)?.index;
         let start = replay.start.index();
         let last = replay.entries.last().map(Entry::index);

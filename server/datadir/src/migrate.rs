@@ -6,12 +6,9 @@
 use crate::export::FIRST_RECORDED_VERSION;
 use crate::{
     Database, DatadirError, MigrateError, Offline, Opened, offline::open_waiting, old_export::has_content,
-    open_reader,
+    open_reader, survivor,
 };
-use oxetcd_consensus::{
-    OsDisk, Wal,
-    raftpb::{Entry, EntryType},
-};
+use oxetcd_consensus::raftpb::{Entry, EntryType};
 use oxetcd_machine::meta::{self, Notes};
 use oxetcd_storage::{Batch, Checkpoint, Durability, Engine, Table};
 use oxetcd_storage_bolt::{Bolt, Reader};
@@ -88,7 +85,7 @@ fn check_migration(data_dir: &Path, current: (u64, u64), target: (u64, u64)) -> 
         return Ok(());
     }
     let wal_dir = data_dir.join("member/wal");
-    let replay = Wal::read_newest(&OsDisk, &wal_dir).map_err(MigrateError::OpenWal)?;
+    let replay = survivor::read_log(&wal_dir).map_err(MigrateError::OpenWal)?;
     let needed = replay.entries.iter().filter_map(needed).max();
     match needed.filter(|needed| target < *needed) {
         None => Ok(()),

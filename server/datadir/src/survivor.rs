@@ -3,13 +3,15 @@
 use crate::DatadirError;
 use oxetcd_api::etcdserverpb::Metadata;
 use oxetcd_consensus::{
-    Disk, OsDisk, Wal,
+    Disk, OsDisk, Replay, WalError,
+    internal::WalEntries,
     raftpb::{ConfChange, ConfChangeType, Entry, EntryType},
 };
 use prost::Message;
 use std::{
     io,
     path::{Path, PathBuf},
+    sync::Arc,
     time::SystemTime,
 };
 
@@ -47,8 +49,8 @@ impl Survivor {
         let wal_dir = wal_dir.map_or_else(|| data_dir.join("member/wal"), Path::to_owned);
         let written =
             written(&wal_dir).map_err(|source| DatadirError::ListWal { path: wal_dir.clone(), source })?;
-        let replay = Wal::read_newest(&OsDisk, &wal_dir)
-            .map_err(|source| DatadirError::ReadWal { path: wal_dir.clone(), source })?;
+        let replay =
+            read_log(&wal_dir).map_err(|source| DatadirError::ReadWal { path: wal_dir.clone(), source })?;
         let metadata = Metadata::decode(replay.metadata.clone())
             .map_err(|source| DatadirError::WalMetadata { path: wal_dir, source })?;
         let conf_state = replay.start.conf_state.clone().unwrap_or_default();
@@ -72,6 +74,18 @@ impl Survivor {
         let last = self.entries.last().map(|entry| (entry.term(), entry.index()));
         last.unwrap_or((self.snapshot_term, self.snapshot_index))
     }
+}
+
+/// Reads the WAL of a stopped member with all its entries. It refuses the damage that the member's own
+/// startup refuses, so that no tool mistakes a damaged log for a shorter one.
+pub(crate) fn read_log(wal_dir: &Path) -> Result<Replay, WalError> {
+    let (replay, on_disk) = WalEntries::open(Arc::new(OsDisk), wal_dir)?;
+    let first = replay.start.index().saturating_add(1);
+    let entries = match on_disk.last_index() {
+        Some(last) => on_disk.read(first..=last).collect::<Result<_, _>>()?,
+        None => Vec::new(),
+    };
+    Ok(Replay { entries, ..replay })
 }
 
 /// The latest modification time of the segments in `dir`.

@@ -6,6 +6,7 @@ pub(crate) mod bumped;
 mod checksum;
 pub(crate) mod corruption;
 pub(crate) mod damage;
+mod damaged_log;
 pub(crate) mod lost_entries;
 mod mixed_restore;
 pub(crate) mod old_disks;

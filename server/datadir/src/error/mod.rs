@@ -397,6 +397,15 @@ impl DatadirError {
         matches!(self, OpenDatabase { source, .. } | Database { source, .. } | Bolt(source) if source.is_damage())
     }
 
+    /// Whether a WAL is damaged, as opposed to missing, locked or unreadable.
+    pub fn is_damaged_log(&self) -> bool {
+        let DatadirError::ReadWal { source, .. } = self else { return false };
+        matches!(
+            source,
+            WalError::Corrupt { .. } | WalError::MissingSegment { .. } | WalError::EntryGap { .. }
+        )
+    }
+
     /// Adds `path` to an error of its reader.
     pub(crate) fn in_database(path: &Path) -> impl Fn(BoltError) -> Self + Copy {
         move |source| DatadirError::Database { path: path.to_owned(), source }
