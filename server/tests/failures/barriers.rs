@@ -13,7 +13,7 @@ use futures::{
     future::{LocalBoxFuture, join_all},
 };
 use oxetcd_api::etcdserverpb as pb;
-use oxetcd_grpc::etcdserverpb::{auth_client::AuthClient, kv_client::KvClient};
+use oxetcd_grpc::etcdserverpb::{auth_client::AuthClient, kv_client::KvClient, lease_client::LeaseClient};
 use std::time::Duration;
 use tonic::{Code, Status};
 
@@ -62,6 +62,34 @@ async fn read_keys(leader: &str, follower: &str, failpoints: &Failpoints) {
         sees("a quorum read of v2", || async {
             let answer = v2::ask(follower, "GET", "/v2/keys/key?quorum=true").await?;
             if answer.status < 500 { Ok(answer.status == 200) } else { Err(Status::unavailable(answer.body)) }
+        }),
+    ];
+    resume_during(failpoints, calls).await;
+}
+
+/// `lagging` may be the leader, whose followers acknowledge writes that it has not applied.
+async fn read_leases(current: &str, lagging: &str, failpoints: &Failpoints, id: i64) {
+    let writer = ask::connect(current).await.unwrap();
+    let grant = async |id| {
+        LeaseClient::new(writer.clone()).lease_grant(pb::LeaseGrantRequest { ttl: 600, id }).await.unwrap();
+    };
+    grant(id).await;
+    ask_until(|| ask::get(lagging, "key")).await;
+    failpoints.pause(APPLY);
+    let put = pb::PutRequest { key: "leased".into(), lease: id, ..Default::default() };
+    KvClient::new(writer.clone()).put(put).await.unwrap();
+    grant(id + 1).await;
+
+    let channel = ask::connect(lagging).await.unwrap();
+    let leases = || LeaseClient::new(channel.clone());
+    let calls = vec![
+        sees("a list of leases", || async {
+            let list = leases().lease_leases(pb::LeaseLeasesRequest {}).await?;
+            Ok(list.get_ref().leases.iter().any(|lease| lease.id == id + 1))
+        }),
+        sees("the keys of a lease", || async {
+            let lease = leases().lease_time_to_live(pb::LeaseTimeToLiveRequest { id, keys: true }).await?;
+            Ok(lease.get_ref().keys.len() == 1)
         }),
     ];
     resume_during(failpoints, calls).await;
@@ -152,6 +180,8 @@ async fn linearizable_calls_wait_for_the_apply_loop() {
     let follower = cluster.others(&[leader])[0];
     let [leader_url, follower_url] = [leader, follower].map(|index| cluster.member(index).url());
     read_keys(&leader_url, &follower_url, &controls[follower]).await;
+    read_leases(&leader_url, &follower_url, &controls[follower], 10).await;
+    read_leases(&follower_url, &leader_url, &controls[leader], 20).await;
     list_members_and_log_in(&leader_url, &follower_url, &controls[follower]).await;
     administer_with_a_revoked_token(&leader_url, &follower_url, &controls[follower]).await;
 }

@@ -148,8 +148,9 @@ impl Leases<'_> {
         Ok(LeaseTimeToLiveResponse { header, ..response })
     }
 
-    /// Lists all leases. Needs read permission on their keys.
+    /// Lists all leases, by a linearizable read. Needs read permission on their keys.
     pub async fn list(self, context: &Context) -> Result<LeaseLeasesResponse, Error> {
+        context.read_barrier(self.authorizer).await?;
         let caller = context.require_user(self.authorizer).await?;
         let client = Client::new(caller.as_ref(), context.client);
         let machine = self.reads.machine();

@@ -273,7 +273,12 @@ impl Lessor {
         with_keys: bool,
     ) -> Result<(TimeToLive, Option<LeaseKeys>), LessorError> {
         let term = self.confirm_leadership(host).await?;
-        wait_for_grant(host, id).await?;
+        if with_keys {
+            // A follower may have applied and acknowledged a put that this leader has yet to apply.
+            host.read_barrier().await.map_err(LessorError::Failed)?;
+        } else {
+            wait_for_grant(host, id).await?;
+        }
         host.failpoint("beforeLookupWhenLeaseTimeToLive").await;
         Ok(self.with_deadlines(host, term, |book, now_ms| {
             Ok((book.time_to_live(now_ms, id, false)?, with_keys.then(|| book.keys_of(id)).flatten()))
