@@ -29,6 +29,7 @@ mod reconciler;
 mod record;
 mod report;
 mod slow_leader;
+mod standby;
 
 pub use disk::DiskMonitor;
 pub use handover::Handover;
@@ -40,3 +41,4 @@ pub use reconciler::{Action, Limits, Progress, Reconciler, Round};
 pub use record::{Record, Seat};
 pub use report::{Answer, Listed, Report, Running, Waiting};
 pub use slow_leader::{SlowLeader, Successor};
+pub use standby::is_standby;

@@ -9,7 +9,7 @@
 //! asked too, but prove nothing alone. No verdict outlasts its round: once a dialer is gone, so is all that
 //! was learned through it.
 
-use crate::{Answer, Identity, Record, Report, Stranger};
+use crate::{Answer, Identity, Listed, Record, Report, Stranger};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Where a joiner begins to ask, beside the URLs in its record.
@@ -31,6 +31,9 @@ pub struct Findings {
     /// The URL of a stranger that has data, and might still be of the joiner's cluster. It forbids a
     /// bootstrap.
     pub doubt: Option<String>,
+    /// Whether only the name of a seed ties the running members in `answers` to the joiner. Names such as `m1`
+    /// recur in other clusters, so the joiner must not enter this one until it is listed there.
+    pub is_unlisted: bool,
 }
 
 /// The evidence that a cluster, or a waiting process, belongs with the joiner; the weakest first.
@@ -42,7 +45,8 @@ enum Proof {
     Lacking,
     /// As `Lacking`, but a seed answers under the name that `--initial-cluster` gives its URL.
     SeedName,
-    /// As `SeedName`, and the party lists the joiner's name at the joiner's URL.
+    /// As `SeedName`, and the party lists the joiner's name at the joiner's URL, or an operator has added that
+    /// URL. This is the least that lets a joiner enter a running cluster.
     Listed,
     /// The party has the joiner's token, which is not the default.
     Token,
@@ -117,7 +121,8 @@ impl PeerFinder {
         let best_cluster_proof =
             parties.iter().filter(|party| party.is_cluster()).map(|party| party.proof).max();
 
-        let mut findings = Findings::default();
+        let is_unlisted = best_cluster_proof == Some(Proof::SeedName);
+        let mut findings = Findings { is_unlisted, ..Findings::default() };
         self.leads.clear();
         for party in parties {
             // An unproven party's other members may supply the proof in the next round.
@@ -180,9 +185,11 @@ impl PeerFinder {
         if !party.iter().any(|answer| self.is_expected_seed(contacts, answer)) {
             return Some(Proof::Lacking);
         }
-        let lists_joiner = reports()
-            .flat_map(Report::members)
-            .any(|member| member.name == own.name && member.is_at(&own.peer_urls));
+        // A member that an operator has added has no name until its first start.
+        let is_joiner = |member: &Listed| {
+            member.is_at(&own.peer_urls) && (member.name == own.name || member.name.is_empty())
+        };
+        let lists_joiner = reports().flat_map(Report::members).any(is_joiner);
         Some(if lists_joiner { Proof::Listed } else { Proof::SeedName })
     }
 

@@ -5,6 +5,10 @@
 pub(crate) const UNPROTECTED: &str = "with users or client certificates, autopilot changes the membership only under --peer-client-cert-auth \
      with --peer-trusted-ca-file";
 
+/// Explains why a joiner does not enter a cluster for which [`Findings::is_unlisted`](crate::Findings) holds.
+pub(crate) const UNLISTED: &str = "with the default --initial-cluster-token, this member joins only a cluster that lists its name at its \
+     peer URL. To let new members join by themselves, give all members one token that no other cluster has";
+
 /// Why a joiner has not started yet.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Wait {

@@ -71,8 +71,8 @@ fn warn_of_empty_names(settings: &Settings, notices: &mut Vec<Notice>) {
 fn warn_of_default_token(settings: &Settings, notices: &mut Vec<Notice>) {
     let has_autopilot = settings.bool("autopilot") && settings.text("datastore-endpoint").is_empty();
     if has_autopilot && matches!(settings.text("initial-cluster-token"), "" | "etcd-cluster") {
-        let message = "with the default --initial-cluster-token, autopilot tells this cluster from others only by the names in \
-                       --initial-cluster: give all members one token that no other cluster has. In a running cluster, first set \
+        let message = "with the default --initial-cluster-token, autopilot adds no member that the cluster does not \
+                       list yet: give all members one token that no other cluster has. In a running cluster, first set \
                        --initial-cluster-state=existing, and restart one member at a time";
         notices.push(Notice::new(Level::Warn, message));
     }

@@ -10,6 +10,8 @@ use super::{
 use oxetcd_testkit::{free_address, http::probe, poll};
 use std::{collections::BTreeMap, fs, time::Duration};
 
+/// The flag without which no member joins a cluster that does not list it.
+pub(crate) const OWN_TOKEN: &str = "--initial-cluster-token=ours";
 const POLL: Duration = Duration::from_millis(100);
 
 /// Polls `check` until it succeeds. The limit covers autopilot's pause after a failed leadership transfer.
@@ -38,7 +40,7 @@ impl Cluster {
         cluster
     }
 
-    /// Launches a new member that `--initial-cluster` does not name.
+    /// Launches a new member that `--initial-cluster` does not name. It joins by itself only with [`OWN_TOKEN`].
     pub(crate) async fn launch_newcomer(&mut self) -> Index {
         let initial = self.members[0].initial.clone();
         let index = self.prepare(&program()).await;

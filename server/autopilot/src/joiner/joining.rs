@@ -9,7 +9,10 @@
 //! aside. The checks here come before those steps.
 
 use super::{Joiner, Step, WAL_BYTES};
-use crate::{Answer, Listed, Record, Refusal, Report, Running, Seat, Wait, reason::UNPROTECTED};
+use crate::{
+    Answer, Listed, Record, Refusal, Report, Running, Seat, Wait,
+    reason::{UNLISTED, UNPROTECTED},
+};
 
 /// How many copies of its data a member sets aside before it gives up. Repeated damage points to a bad disk.
 const MAX_COPIES: usize = 3;
@@ -41,13 +44,17 @@ impl<'a> RunningPeer<'a> {
 }
 
 impl Joiner {
-    /// Decides on a round in which at least one running member has answered.
-    pub(super) fn try_joining(&mut self, peers: &[RunningPeer<'_>]) -> Step {
+    /// Decides on a round in which at least one running member has answered. See
+    /// [`Findings::is_unlisted`](crate::Findings::is_unlisted) for `is_unlisted`.
+    pub(super) fn try_joining(&mut self, peers: &[RunningPeer<'_>], is_unlisted: bool) -> Step {
         let peers = match self.choose_cluster(peers) {
             Ok(peers) => peers,
             Err(wait) => return Step::Wait(wait),
         };
         let leader = peers.iter().find(|peer| peer.state.is_leader);
+        if is_unlisted {
+            return Step::Wait(self.explain_unlisted(leader, &peers));
+        }
         let seat = peers.iter().find_map(|peer| self.seat_in(peer.state, &peers));
 
         // The disk is checked before the former id is removed, and again before the data is set aside.
@@ -155,9 +162,8 @@ impl Joiner {
     fn apply_to(&mut self, leader: &RunningPeer<'_>) -> Step {
         let state = leader.state;
         // An application would tie this member to a cluster that is probably not its own.
-        if let Some(namesake) = self.live_namesake(leader) {
-            let urls = namesake.peer_urls.join(",");
-            return Step::Wait(Wait::NameTaken { cluster_id: state.cluster_id, urls });
+        if let Some(wait) = self.name_taken(leader) {
+            return Step::Wait(wait);
         }
         if !state.may_change {
             return Step::Wait(self.ask_operator(UNPROTECTED, state));
@@ -186,12 +192,23 @@ impl Joiner {
         leader.removed.contains(&former_id) && !self.record.has_applied
     }
 
-    /// Finds a live member that has this process's name at another address.
-    fn live_namesake<'a>(&self, leader: &RunningPeer<'a>) -> Option<&'a Listed> {
-        leader.state.members.iter().find(|member| {
+    /// The reason to wait if a live member has this process's name at another address.
+    fn name_taken(&self, leader: &RunningPeer<'_>) -> Option<Wait> {
+        let namesake = leader.state.members.iter().find(|member| {
             let is_alive = member.id == leader.report.id || leader.state.connected.contains(&member.id);
             is_alive && member.name == self.identity.name && !member.is_at(&self.identity.peer_urls)
-        })
+        })?;
+        Some(Wait::NameTaken { cluster_id: leader.state.cluster_id, urls: namesake.peer_urls.join(",") })
+    }
+
+    /// The reason to wait for a cluster that does not list this process, and that no token identifies.
+    fn explain_unlisted(&self, leader: Option<&RunningPeer<'_>>, peers: &[RunningPeer<'_>]) -> Wait {
+        match leader {
+            Some(leader) => {
+                self.name_taken(leader).unwrap_or_else(|| self.ask_operator(UNLISTED, leader.state))
+            }
+            None => self.explain_missing_leader(peers),
+        }
     }
 
     /// The reason to wait when no peer reports that it leads. A peer without autopilot may lead without

@@ -135,7 +135,7 @@ impl Joiner {
                 Err(wait) => Step::Wait(wait),
             }
         } else {
-            self.try_joining(&peers)
+            self.try_joining(&peers, findings.is_unlisted)
         };
         match step {
             // No other member could supply the data, so waiting would only hide the failure.

@@ -14,7 +14,7 @@
 //! needs to undo that change.
 
 use super::{Action, Limits, Round, health::Health};
-use crate::{Answer, Hold, Listed, Report};
+use crate::{Answer, Hold, Listed, Report, is_standby};
 use oxetcd_hooks::Timer;
 use std::time::Duration;
 
@@ -110,10 +110,9 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// Promotes a learner that serves and keeps up. A learner without autopilot is left to the operator.
+    /// Promotes a learner that serves and keeps up.
     fn promote(&self, learner: &Listed) -> RuleResult {
-        let is_ready =
-            self.is_stable(learner) && learner.has_served && self.round.answers_with_autopilot(learner);
+        let is_ready = self.is_stable(learner) && learner.has_served && self.is_promotable(learner);
         if !is_ready {
             return Ok(None);
         }
@@ -219,17 +218,27 @@ impl<'a> Planner<'a> {
         self.health.of(member).healthy.has_held_for(Timer::AutopilotStable.cap(STABLE), self.round.now)
     }
 
-    fn expects_promotion(&self, learner: &Listed) -> bool {
-        self.health.of(learner).healthy.holds() && self.round.answers_with_autopilot(learner)
+    /// Whether autopilot may promote `learner`. A standby, and a learner without autopilot, are left to the
+    /// operator.
+    fn is_promotable(&self, learner: &Listed) -> bool {
+        !is_standby(&learner.name) && self.round.answers_with_autopilot(learner)
     }
 
-    /// Whether `learner` occupies its place indefinitely, because it runs without autopilot or is gone.
+    fn expects_promotion(&self, learner: &Listed) -> bool {
+        self.health.of(learner).healthy.holds() && self.is_promotable(learner)
+    }
+
+    /// Whether `learner` is known to be one that autopilot never promotes.
+    fn is_left_to_operator(&self, learner: &Listed) -> bool {
+        is_standby(&learner.name) || self.round.answers_without_autopilot(learner)
+    }
+
+    /// Whether `learner` occupies its place indefinitely, because autopilot never promotes it, or it is gone.
     pub(super) fn is_standing_learner(&self, learner: &Listed) -> bool {
-        match self.round.report_at_listed_url(learner) {
-            Some(report) => !report.has_autopilot(),
-            // A learner that has just been added does not answer yet.
-            None => self.health.of(learner).absent.has_held_for(PRESUMED_GONE, self.round.now),
-        }
+        // A learner that has just been added does not answer yet.
+        let is_gone = self.round.report_at_listed_url(learner).is_none()
+            && self.health.of(learner).absent.has_held_for(PRESUMED_GONE, self.round.now);
+        is_gone || self.is_left_to_operator(learner)
     }
 
     /// Checks that a majority is healthy among the members that will vote after a change.
@@ -249,9 +258,8 @@ impl<'a> Planner<'a> {
         if learners.len() < self.limits.max_learners {
             return Ok(());
         }
-        // A learner without autopilot is named first, because only an operator can free its place.
-        if let Some(standing) = learners.iter().find(|learner| self.round.answers_without_autopilot(learner))
-        {
+        // A learner that autopilot never promotes is named first, because only an operator can free its place.
+        if let Some(standing) = learners.iter().find(|learner| self.is_left_to_operator(learner)) {
             return Err(Hold::StandingLearner(standing.id));
         }
         match learners.first() {

@@ -20,6 +20,7 @@ mod neighbour;
 mod oracle;
 mod rounds;
 mod routine;
+mod standbys;
 mod strangers;
 mod traces;
 mod unknown_size;

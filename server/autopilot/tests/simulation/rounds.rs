@@ -190,6 +190,7 @@ impl World {
         if matches!(step, Step::Wait(Wait::Operator { cluster_id: neighbour::CLUSTER_ID, .. })) {
             return Err(format!("m{at} advises a change of the other cluster"));
         }
+        self.needs_token |= matches!(step, Step::Wait(Wait::Operator { .. }));
         if is_in_doubt && room.joiner.report().waiting.is_some_and(|its| its.first_initial_member != 0) {
             return Err(format!("m{at} agrees to bootstrap a cluster while it is dialed"));
         }

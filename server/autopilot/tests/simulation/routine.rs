@@ -118,6 +118,7 @@ impl World {
             if self.now_ms > end_ms {
                 return Err(format!("the operator waits in vain until {what}"));
             }
+            self.give_token_if_asked();
             self.step()?;
         }
         Ok(())

@@ -1,6 +1,7 @@
 //! Foreign clusters that the random runs omit: a joiner can recognise these only while its own cluster
 //! responds too.
 
+use crate::world::{Host, Process, World};
 use oxetcd_autopilot::{
     Answer, Contacts, DEFAULT_TOKEN, Files, Identity, Joiner, Listed, PeerFinder, Record, Report, Running,
     Step, Wait,
@@ -89,4 +90,32 @@ fn seed_without_autopilot_is_accepted_unless_token_differs() {
     assert!(matches!(choice("ours", 0, &[&plain]), Err(Wait::Operator { cluster_id: 7, .. })));
     assert_eq!(led_with("ours"), Ok(7));
     assert_eq!(led_with("theirs"), Err(Wait::NotAnInitialMember));
+}
+
+#[test]
+fn with_the_default_token_a_joiner_applies_only_where_it_is_listed() {
+    let choice_among = |members| choice(DEFAULT_TOKEN, 0, &[&leader(7, DEFAULT_TOKEN, members)]);
+    assert_eq!(choice_among(&[("m1", "a"), ("m3", "c")]), Ok(7));
+    for members in [&[("m1", "a")][..], &[("m1", "a"), ("m4", "c")]] {
+        assert!(matches!(choice_among(members), Err(Wait::Operator { cluster_id: 7, .. })), "{members:?}");
+    }
+}
+
+/// Two processes of a test cluster have production's seeds, and one has the name of a member that is down.
+#[test]
+fn a_test_member_neither_joins_nor_replaces_a_member_of_production() {
+    let mut world = World::of_three(DEFAULT_TOKEN, 0);
+    world.settle().unwrap();
+    let ids: Vec<u64> = world.hosts.iter().map(|host| host.ran).collect();
+    world.hosts[1].process = Process::Down { until_ms: world.now_ms + 30_000 };
+    world.hosts.push(Host { name: "m1".to_owned(), ..Host::new(3, DEFAULT_TOKEN, 0) });
+    world.hosts.push(Host::new(4, DEFAULT_TOKEN, 0));
+    let end_ms = world.now_ms + 60_000;
+    while world.now_ms < end_ms {
+        world.step().unwrap();
+        assert!(world.member(3).is_none() && world.member(4).is_none(), "a test member has joined");
+    }
+    world.hosts.truncate(3);
+    world.check_whole().unwrap();
+    assert!(world.hosts.iter().map(|host| host.ran).eq(ids));
 }

@@ -4,8 +4,8 @@
 //! are indented. `OXETCD_BLESS=1` rewrites those. A host's report or decision is shown only when it changes.
 //! Member ids are random, so they are shown as `m2#1` and `m2#2`: the first and second id of host `m2`.
 
-use crate::world::{Disk, Host, Process, World};
-use oxetcd_autopilot::{Limits, Listed, Report};
+use crate::world::{Disk, Process, World};
+use oxetcd_autopilot::{Listed, Report};
 use std::{collections::BTreeMap, env, fs};
 
 #[test]
@@ -40,12 +40,7 @@ struct Runner {
 
 impl Runner {
     fn new() -> Runner {
-        let mut world = World::new(1, None);
-        world.hosts = (0..3).map(|at| Host::new(at, "ours", u64::MAX)).collect();
-        world.seeds = world.hosts.iter().map(|host| (host.url.clone(), Some(host.name.clone()))).collect();
-        world.founders = 3;
-        world.limits = Limits { max_learners: 1, remove_after: None, founders: 3 };
-        world.is_healed = true;
+        let mut world = World::of_three("ours", u64::MAX);
         world.journal = Some(Vec::new());
         Runner { world, ids: Default::default(), shown: BTreeMap::new() }
     }

@@ -118,6 +118,8 @@ pub(crate) struct World {
     pub(crate) losses: Losses,
     pub(crate) limits: Limits,
     pub(crate) is_healed: bool,
+    /// Whether a joiner has asked the operator for a token, because its own cluster does not list it.
+    pub(crate) needs_token: bool,
     pub(crate) wipes: usize,
     /// The host that has just taken a seat, at which a fault is aimed.
     pub(crate) newest: Option<usize>,
@@ -157,6 +159,7 @@ impl World {
             journal: None,
             in_flight: Vec::new(),
             is_healed: false,
+            needs_token: false,
             now_ms: 0,
             wipes: 0,
             newest: None,
@@ -165,6 +168,34 @@ impl World {
             founders,
             losses,
             sabotage,
+        }
+    }
+
+    /// Three initial members that start at `starts_at_ms`, and meet no faults.
+    pub(crate) fn of_three(token: &'static str, starts_at_ms: u64) -> World {
+        let mut world = World::new(1, None);
+        world.hosts = (0..3).map(|at| Host::new(at, token, starts_at_ms)).collect();
+        world.seeds = world.hosts.iter().map(|host| (host.url.clone(), Some(host.name.clone()))).collect();
+        world.founders = 3;
+        world.token = token;
+        world.losses = Losses::Minority;
+        world.limits = Limits { max_learners: 1, remove_after: None, founders: 3 };
+        world.is_healed = true;
+        world
+    }
+
+    /// Replaces the default token on all hosts, if a joiner has asked for that.
+    pub(crate) fn give_token_if_asked(&mut self) {
+        if !std::mem::take(&mut self.needs_token) {
+            return;
+        }
+        self.token = "ours";
+        for host in self.hosts.iter_mut().filter(|host| host.token == DEFAULT_TOKEN) {
+            host.token = self.token;
+            // A joiner reads its token when it starts.
+            if matches!(host.process, Process::Waiting(_)) {
+                host.process = Process::Down { until_ms: 0 };
+            }
         }
     }
 
@@ -192,6 +223,7 @@ impl World {
         let mut calm_since_ms = self.now_ms;
         while self.now_ms < calm_since_ms + CALM_MS {
             let actions = self.oracle.actions;
+            self.give_token_if_asked();
             self.step()?;
             let state =
                 if self.losses == Losses::AllButOneInitialMember { Ok(()) } else { self.check_whole() };

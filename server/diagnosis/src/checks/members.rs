@@ -12,9 +12,7 @@ use super::{
     },
     Cluster, is_active, removal,
 };
-
-/// A learner whose name begins with this is a copy at another site, and is not meant to vote.
-const STANDBY: &str = "standby";
+use oxetcd_autopilot::is_standby;
 
 /// Warns that a member started with `--force-new-cluster` tells the others that they were removed, and they
 /// exit. Any member that does not answer may have been started that way.
@@ -219,16 +217,14 @@ fn is_receiving_snapshot(node: &MemberState) -> bool {
 
 /// Reports a learner that caught up long ago, and was never promoted.
 fn learner(cluster: &Cluster, node: &MemberState, report: &mut Report) {
-    let awaits_promotion = node.is_learner() && !node.name().starts_with(STANDBY);
+    let awaits_promotion = node.is_learner() && !is_standby(&node.name());
     let is_forgotten = |uptime_s: &f64| awaits_promotion && *uptime_s >= cluster.limits.learner_age_s;
     let Some(uptime_s) = cluster.uptime_s(node).filter(is_forgotten) else { return };
     let promotion = cluster.command(format_args!("member promote {:x}", node.id));
     let finding = report.finding(Warning, "forgotten-learner", "Learners have caught up, but do not vote.");
     finding.evidence(format!("{} has caught up, and has run for {uptime_s:.0} s", node.name()));
     let voters = cluster.voters().count();
-    finding.note(format!(
-        "A learner that is meant to stay one, as at a second site, needs a name that begins with {STANDBY}."
-    ));
+    finding.note("A learner that is meant to stay one, as at a second site, needs a name such as standby1.");
     if voters > 0 && voters.is_multiple_of(2) {
         finding.note("Otherwise promote it:").note(promotion);
     } else {
@@ -283,7 +279,7 @@ fn voters(cluster: &Cluster, report: &mut Report) {
         )
         .evidence(format!("{count} voters, of which a quorum needs {quorum}"));
     // A member is being added or replaced, so removing a voter would be a step back.
-    if let Some(learner) = list.iter().find(|member| member.is_learner && !member.name.starts_with(STANDBY)) {
+    if let Some(learner) = list.iter().find(|member| member.is_learner && !is_standby(&member.name)) {
         finding
             .note("Promote the learner once it has caught up. With --autopilot, wait for that, or read the leader's log.")
             .note(cluster.command(format_args!("member promote {:x}", learner.id)));

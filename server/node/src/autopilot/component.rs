@@ -2,7 +2,7 @@
 
 use super::{listed, sorted};
 use crate::{cluster_view::ClusterView, database::Database, health::Health, log_client::LogClient};
-use oxetcd_autopilot::Running;
+use oxetcd_autopilot::{Running, is_standby};
 use oxetcd_config::Config;
 use oxetcd_metrics::Metrics;
 use parking_lot::Mutex;
@@ -91,7 +91,9 @@ impl Autopilot {
 
     /// Whether this is a learner that the leader's autopilot is going to promote.
     pub(crate) fn awaits_promotion(&self) -> bool {
-        self.cluster.is_learner() && self.leader_promotes.load(Ordering::Relaxed)
+        self.cluster.is_learner()
+            && !is_standby(&self.config.member.name)
+            && self.leader_promotes.load(Ordering::Relaxed)
     }
 }
 

@@ -2,6 +2,7 @@
 
 use super::data::member_dir;
 use crate::harness::{
+    autopilot::OWN_TOKEN,
     cluster::{Cluster, copy_dir, require_ours},
     recovery::etcdutl,
 };
@@ -61,7 +62,7 @@ async fn a_sole_initial_member_grows_by_dns_and_rejoins_after_a_wipe() {
     if !require_ours() {
         return;
     }
-    let flags = ["--discovery-srv=example.org", "--autopilot-founders=m0"];
+    let flags = [OWN_TOKEN, "--discovery-srv=example.org", "--autopilot-founders=m0"];
     let mut cluster = Cluster::planned_on_autopilot(3, &flags).await;
     let port = |url: String| url.rsplit(':').next().and_then(|port| port.parse().ok()).expect("a port");
     let record =

@@ -2,6 +2,7 @@
 
 use crate::harness::{
     ask,
+    autopilot::OWN_TOKEN,
     cluster::{Cluster, program, require_ours},
     failpoints::Failpoints,
     network::Index,
@@ -52,7 +53,7 @@ async fn a_decision_on_an_outdated_member_list_is_dropped() {
     if !require_ours() {
         return;
     }
-    let mut cluster = Cluster::planned_on_autopilot(1, &["--max-learners=3"]).await;
+    let mut cluster = Cluster::planned_on_autopilot(1, &[OWN_TOKEN, "--max-learners=3"]).await;
     let failpoints = Failpoints::new();
     cluster.member(0).env = vec![("GOFAIL_HTTP", failpoints.address.clone())];
     cluster.launch_stopped();

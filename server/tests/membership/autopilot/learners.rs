@@ -2,7 +2,7 @@
 
 use crate::harness::{
     ask,
-    autopilot::until,
+    autopilot::{OWN_TOKEN, until},
     cluster::{Cluster, program, require_ours},
     network::Index,
     tls::Pki,
@@ -10,7 +10,8 @@ use crate::harness::{
 
 /// Returns a voter, and a learner that waits an hour to replace a silent one.
 async fn with_waiting_learner(flags: &[&str]) -> (Cluster, Index, Index) {
-    let mut cluster = Cluster::on_autopilot(&[&["--autopilot-remove-after=1h"], flags].concat()).await;
+    let mut cluster =
+        Cluster::on_autopilot(&[&[OWN_TOKEN, "--autopilot-remove-after=1h"], flags].concat()).await;
     let voter = cluster.leader().await;
     cluster.kill(cluster.others(&[voter])[0]);
     let learner = cluster.launch_newcomer().await;

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::harness::{
     ask,
-    autopilot::until,
+    autopilot::{OWN_TOKEN, until},
     cluster::{Cluster, require_ours},
 };
 
@@ -35,7 +35,7 @@ async fn a_silent_voter_is_removed_only_for_a_learner_that_has_caught_up() {
     if !require_ours() {
         return;
     }
-    let mut cluster = Cluster::on_autopilot(&["--autopilot-remove-after=1s"]).await;
+    let mut cluster = Cluster::on_autopilot(&[OWN_TOKEN, "--autopilot-remove-after=1s"]).await;
     let before = cluster.whole().await;
     let leader = cluster.leader().await;
     let silent = cluster.others(&[leader])[0];
@@ -61,7 +61,7 @@ async fn a_silent_voter_is_removed_after_its_successor_was_promoted() {
     if !require_ours() {
         return;
     }
-    let mut cluster = Cluster::on_autopilot(&["--autopilot-remove-after=3s"]).await;
+    let mut cluster = Cluster::on_autopilot(&[OWN_TOKEN, "--autopilot-remove-after=3s"]).await;
     cluster.launch_newcomer().await;
     cluster.whole().await;
     cluster.kill(0);
@@ -113,6 +113,23 @@ async fn sole_member_is_ready_despite_stale_peer_urls() {
     member.logs(oxetcd_testkit::READY, 1).await;
     let response = member.get("/readyz");
     assert!(response.starts_with("HTTP/1.1 200"), "{response}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
+async fn with_the_default_token_a_newcomer_joins_by_the_command_that_it_names() {
+    if !require_ours() {
+        return;
+    }
+    let mut cluster = Cluster::planned_on_autopilot(1, &[]).await;
+    cluster.launch_stopped();
+    cluster.whole().await;
+    let url = cluster.member(0).url();
+    let newcomer = cluster.launch_newcomer().await;
+    let reason = cluster.member(newcomer).waits_because("joins only a cluster that lists its name").await;
+    assert_eq!(ask::members(&url, true).await.unwrap().len(), 1);
+    type_in(&url, reason.split('`').nth(1).expect("a command")).await;
+    assert_eq!(cluster.whole().await.len(), 2);
 }
 
 /// Runs an `etcdctl` command line as root until it succeeds, and returns its output.

@@ -1,7 +1,7 @@
 //! Autopilot beside official members. `cargo xtask mixed` runs this, like [`crate::migration::mixed`].
 
 use crate::{
-    harness::{cluster::Cluster, timers},
+    harness::{autopilot::OWN_TOKEN, cluster::Cluster, timers},
     migration::mixed::official,
 };
 
@@ -9,7 +9,7 @@ use crate::{
 #[ignore = "needs the official etcd: cargo xtask mixed"]
 async fn official_members_follow_what_autopilot_does_external() {
     const OURS: usize = 2;
-    let mut cluster = Cluster::planned_on_autopilot(3, &[]).await;
+    let mut cluster = Cluster::planned_on_autopilot(3, &[OWN_TOKEN]).await;
     cluster.set_timers(timers::REAL);
     for index in cluster.others(&[OURS]) {
         cluster.member(index).program = official();

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::harness::{
     ask::{self, connect, within},
-    autopilot::until,
+    autopilot::{OWN_TOKEN, until},
     cluster::{Cluster, require_ours},
     load::Endpoints,
     network::{Fault, Index},
@@ -28,7 +28,8 @@ use tokio::time::{Instant, sleep, timeout};
 use tonic::Status;
 
 /// A log this short makes new members start from a snapshot.
-const FLAGS: [&str; 3] = ["--snapshot-count=500", "--snapshot-catchup-entries=200", "--bcrypt-cost=4"];
+const FLAGS: [&str; 4] =
+    [OWN_TOKEN, "--snapshot-count=500", "--snapshot-catchup-entries=200", "--bcrypt-cost=4"];
 /// Calls that must be answered after every step.
 const CALLS: u64 = 100;
 const LEASED_KEY: &str = "leased";
