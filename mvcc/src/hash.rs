@@ -275,6 +275,7 @@ impl Store {
 /// `found`. That proves nothing if a compaction has deleted records meanwhile.
 fn verify_checksum(buffer: &Buffer, expected: Tally, mut found: RecordSum, revision: i64) -> Result<()> {
     let Some(checksum) = buffer.checksum() else { return Ok(()) };
+    buffer.verify_auth()?;
     let [from, to] = [revision, expected.revision].map(|last| Revision::new(last + 1, 0).to_bytes());
     buffer.scan(Table::Key, &from, Some(&to), &mut |rev_key, record| {
         found.add(rev_key, record);

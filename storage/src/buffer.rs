@@ -36,7 +36,7 @@ pub use step::Step;
 
 use crate::{
     Batch, Checkpoint, Durability, Engine, Error, Op, Result, Size, Table, Visit, VisitFound,
-    checksum::{self, Checksum, Keeper, Tally, revision_of},
+    checksum::{self, AUTH_TABLES, Checksum, Keeper, Tally, revision_of},
     pieces::commit_in_pieces,
     sorted_map::SortedMap,
 };
@@ -90,7 +90,8 @@ impl Layer {
         Table::ALL.into_iter().flat_map(ops).collect()
     }
 
-    /// What the layer does to the checksum of `engine`, from which it reads the records that it deletes.
+    /// What the layer does to the checksum of `engine`, from which it reads the records that it deletes or
+    /// replaces.
     fn checksum_change(&self, engine: &dyn Engine) -> Result<checksum::Change> {
         if let Some(change) = self.checksum_change.get() {
             return Ok(*change);
@@ -112,6 +113,16 @@ impl Layer {
                 change.removed.add(deleted[at], record.unwrap_or_default());
                 ControlFlow::Continue(())
             })?;
+        }
+        for table in AUTH_TABLES {
+            for (key, record) in self.tables[table.index()].iter() {
+                change.auth_removed.add_auth(
+                    table,
+                    key,
+                    engine.get(table, key)?.as_deref().unwrap_or_default(),
+                );
+                change.auth_added.add_auth(table, key, record.as_deref().unwrap_or_default());
+            }
         }
         Ok(*self.checksum_change.get_or_init(|| change))
     }
@@ -214,17 +225,36 @@ impl Buffer {
         self.observer.get_or_init(|| Box::new(observer));
     }
 
-    /// Updates the checksum of the key table with each commit from now on. `tally` describes the engine as it
+    /// Updates the checksum with each commit from now on. `tally` describes the engine as it
     /// is, and no record may be pending. A buffer keeps its first checksum.
     #[doc(hidden)]
     pub fn keep_checksum(&self, tally: Tally, keeper: Box<dyn Keeper>) {
         self.checksum.get_or_init(|| Arc::new(Checksum::new(tally, keeper)));
     }
 
-    /// The checksum of the key table, if one is kept.
+    /// The checksum, if one is kept.
     #[doc(hidden)]
     pub fn checksum(&self) -> Option<&Checksum> {
         self.checksum.get().map(Arc::as_ref)
+    }
+
+    /// Reads the auth tables, and compares them with the checksum, if one is kept. Call it outside any step.
+    ///
+    /// # Errors
+    /// When the engine fails, and [`Error::Corrupt`] if they differ.
+    #[doc(hidden)]
+    pub fn verify_auth(&self) -> Result<()> {
+        let Some(checksum) = self.checksum() else { return Ok(()) };
+        if checksum.current().auth_sum == checksum::auth_sum(&*self.engine)? {
+            return Ok(());
+        }
+        // A commit may have changed the tables while they were read, so they are read again between commits.
+        let _committing = self.commit.lock();
+        if self.layers.read().sealed.is_some() {
+            // The last commit has failed, so the engine may or may not have its changes.
+            return Ok(());
+        }
+        checksum.verify_auth(checksum.current(), checksum::auth_sum(&*self.engine)?)
     }
 
     /// The underlying engine, which lacks the pending changes.
@@ -419,6 +449,9 @@ impl Buffer {
         let Some(sealed) = self.layers.read().sealed.clone() else { return Ok(false) };
         let timer = self.observer.get().map(|observer| (observer, Instant::now()));
         let change = self.checksum().map(|_| sealed.checksum_change(&*self.engine)).transpose()?;
+        if let Some(checksum) = self.checksum() {
+            checksum.before_commit();
+        }
         #[cfg(feature = "failpoints")]
         oxetcd_hooks::failpoints::hit("beforeCommit");
         if self.commits_in_pieces.load(Ordering::Relaxed) {

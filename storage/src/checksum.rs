@@ -1,4 +1,4 @@
-//! A running checksum of the key table, by which a member notices its own damage without a peer.
+//! A running checksum of the key table and the auth tables, by which a member notices its own damage without a peer.
 //!
 //! The checksum is the sum of one hash for each record. So a commit updates it from its own changes, and a
 //! reader can verify it in any order. The [write buffer](crate::Buffer) updates it, which makes it work for
@@ -9,8 +9,12 @@
 //!
 //! A checksum can be *partial*: it covers the changes since the engine was opened, but not the older records.
 //! The first complete read then supplies the rest.
+//!
+//! The *auth tables* hold the users, the roles and the switch that enables authentication. They have a sum of
+//! their own, which is never partial, because they are small enough to be read at once. Their records are
+//! overwritten, so a commit reads the ones that it replaces. They are verified along with the key table.
 
-use crate::{Checkpoint, Error, Result, Table, Visit, engine::FileCopy, record_sum::RecordSum};
+use crate::{Checkpoint, Engine, Error, Result, Table, Visit, engine::FileCopy, record_sum::RecordSum};
 use parking_lot::Mutex;
 use std::{
     io::{self, Write},
@@ -18,11 +22,16 @@ use std::{
     sync::Arc,
 };
 
+/// The tables that decide who may do what.
+pub const AUTH_TABLES: [Table; 3] = [Table::Auth, Table::AuthUsers, Table::AuthRoles];
+
 /// The checksum as of one commit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Tally {
-    /// The sum of all records.
+    /// The sum of all records of the key table.
     pub sum: RecordSum,
+    /// The sum of all records of the auth tables.
+    pub auth_sum: RecordSum,
     /// Whether `sum` lacks the records from before the engine was opened.
     pub is_partial: bool,
     /// No record has a higher revision.
@@ -36,12 +45,18 @@ pub struct Tally {
 pub(crate) struct Change {
     pub(crate) added: RecordSum,
     pub(crate) removed: RecordSum,
+    pub(crate) auth_added: RecordSum,
+    pub(crate) auth_removed: RecordSum,
     pub(crate) revision: i64,
     pub(crate) deletions: u64,
 }
 
 /// Stores a checksum outside the engine.
 pub trait Keeper: Send + Sync {
+    /// Notes that a commit begins. If it fails, it may leave a part of its deletions in the engine, which the
+    /// last saved tally then no longer describes.
+    fn before_commit(&self);
+
     /// Stores `tally`, which describes the engine as it is during this call.
     fn save(&self, tally: Tally);
 
@@ -109,8 +124,23 @@ impl Checksum {
         Ok(())
     }
 
+    /// Compares `expected` with the sum that was `found` in the auth tables of the same commit.
+    pub(crate) fn verify_auth(&self, expected: Tally, found: RecordSum) -> Result<()> {
+        if expected.auth_sum == found {
+            return Ok(());
+        }
+        let advice = self.keeper.condemn();
+        let cause = "its users, roles and authentication switch do not match their checksum, so they have changed on disk";
+        Err(Error::Corrupt(format!("{cause}. {advice}")))
+    }
+
+    pub(crate) fn before_commit(&self) {
+        self.keeper.before_commit();
+    }
+
     pub(crate) fn apply(&self, change: Change) {
         let mut state = self.state.lock();
+        state.tally.auth_sum.shift(change.auth_added, change.auth_removed);
         state.tally.sum.shift(change.added, change.removed);
         state.tally.revision = state.tally.revision.max(change.revision);
         state.tally.deletions += change.deletions;
@@ -133,6 +163,28 @@ impl Checksum {
     }
 }
 
+/// The sum of the auth tables of `engine`.
+///
+/// # Errors
+/// When the engine fails.
+pub fn auth_sum(engine: &dyn Engine) -> Result<RecordSum> {
+    sum_auth_tables(&|table, visit| engine.scan(table, &[], None, visit))
+}
+
+/// Visits all records of a table.
+type ScanTable<'a> = dyn Fn(Table, &mut Visit<'_>) -> Result<()> + 'a;
+
+fn sum_auth_tables(scan: &ScanTable<'_>) -> Result<RecordSum> {
+    let mut sum = RecordSum::default();
+    for table in AUTH_TABLES {
+        scan(table, &mut |key, record| {
+            sum.add_auth(table, key, record);
+            ControlFlow::Continue(())
+        })?;
+    }
+    Ok(sum)
+}
+
 /// The revision with which the key of a record begins.
 pub fn revision_of(key: &[u8]) -> i64 {
     key.first_chunk().copied().map_or(0, i64::from_be_bytes)
@@ -144,11 +196,19 @@ struct Verifying {
     checksum: Arc<Checksum>,
 }
 
+impl Verifying {
+    fn verify_auth(&self) -> Result<()> {
+        let found = sum_auth_tables(&|table, visit| self.checkpoint.scan(table, &[], visit))?;
+        self.checksum.verify_auth(self.expected, found)
+    }
+}
+
 impl Checkpoint for Verifying {
     fn scan(&self, table: Table, from: &[u8], visit: &mut Visit<'_>) -> Result<()> {
         if table != Table::Key || !from.is_empty() {
             return self.checkpoint.scan(table, from, visit);
         }
+        self.verify_auth()?;
         let mut found = RecordSum::default();
         let mut flow = ControlFlow::Continue(());
         self.checkpoint.scan(table, from, &mut |key, record| {
@@ -179,6 +239,7 @@ impl FileCopy for VerifyingCopy<'_> {
         out: &mut dyn Write,
         check: &mut dyn FnMut(RecordSum) -> Result<()>,
     ) -> Result<io::Result<()>> {
+        self.of.verify_auth()?;
         self.copy.write(out, &mut |found| {
             self.of.checksum.verify(self.of.expected, found).and_then(|()| check(found))
         })

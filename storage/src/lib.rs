@@ -75,10 +75,10 @@ pub mod internal {
         synced_mark::SyncedMark,
     };
 
-    /// The running checksum of the key table.
+    /// The running checksum of the key table and the auth tables.
     pub mod checksum {
         pub use crate::{
-            checksum::{Checksum, Keeper, Tally, revision_of},
+            checksum::{AUTH_TABLES, Checksum, Keeper, Tally, auth_sum, revision_of},
             record_sum::RecordSum,
         };
     }

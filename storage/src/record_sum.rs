@@ -1,5 +1,6 @@
 //! The arithmetic of the [checksum](crate::internal::checksum), which engines use too.
 
+use crate::Table;
 use twox_hash::XxHash3_64;
 
 /// The sum of the hashes of some records.
@@ -11,6 +12,14 @@ impl RecordSum {
     pub fn add(&mut self, key: &[u8], record: &[u8]) {
         if !record.is_empty() {
             self.0 = self.0.wrapping_add(XxHash3_64::oneshot_with_seed(XxHash3_64::oneshot(record), key));
+        }
+    }
+
+    /// Adds a record of one of the [auth tables](crate::internal::checksum::AUTH_TABLES). A switch that is off
+    /// counts as a missing one, which has the same meaning.
+    pub fn add_auth(&mut self, table: Table, key: &[u8], record: &[u8]) {
+        if table != Table::Auth || record != [0] {
+            self.add(&[table.name().as_bytes(), b"/", key].concat(), record);
         }
     }
 

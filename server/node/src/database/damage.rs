@@ -46,6 +46,23 @@ impl Database {
         }
     }
 
+    /// Reads all records, and compares them with their checksum. Stops the member if they are damaged.
+    pub(crate) async fn verify(self: &Arc<Self>) -> Result<(), Error> {
+        let database = self.clone();
+        let verified = background::run(move || {
+            let _reader = database.long_reader();
+            let buffer = database.machine().buffer().clone();
+            let is_replaced = || !Arc::ptr_eq(database.machine().buffer(), &buffer);
+            let is_cancelled = || database.shutdown.is_over() || is_replaced();
+            let verified = checksum_file::verify_again(&buffer, &is_cancelled);
+            if is_cancelled() {
+                return Err(Error::Stopped);
+            }
+            verified.map_err(|error| database.read_failed(error.into()))
+        });
+        verified.await.unwrap_or(Err(Error::Stopped))
+    }
+
     /// Converts the error of a failed read. Stops the member if its database is damaged.
     pub(crate) fn read_failed(&self, error: StoreError) -> Error {
         if matches!(error, StoreError::Corrupt(_)) && !self.has_own_records() {

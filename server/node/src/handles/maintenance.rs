@@ -196,6 +196,11 @@ impl Maintenance<'_> {
         if !self.serves_hash(true) {
             return Err(Error::Corrupt);
         }
+        // A sole voter asks for the current hash to learn whether its learner is damaged. A hash verifies the
+        // checksum too, but not while a compaction deletes records.
+        if revision == oxetcd_gate::CURRENT && self.cluster.is_learner() {
+            self.database.verify().await?;
+        }
         self.integrity.note_hash_request(revision);
         self.integrity.hash_in_background(revision).await
     }

@@ -7,8 +7,8 @@
 
 use super::{
     Integrity,
-    gate::check_again,
     peers::{Asked, ask_all, yielding_to_compaction},
+    sole_voter::{check_learner, remains_unexplained},
     verdict::{CLUSTER, dissenters, of_all_data},
 };
 use crate::Error;
@@ -42,7 +42,7 @@ pub(crate) async fn check_periodically(
         } else if integrity.cluster.is_learner()
             && (full || last_compaction_differs(integrity, &mut agreed).await)
         {
-            check_again(integrity).await;
+            check_learner(integrity).await;
         }
         if full {
             next_full = after(interval);
@@ -110,9 +110,10 @@ async fn compare_all_data(integrity: &Integrity) -> Result<(), Error> {
 ///
 /// A learner cannot lead, so its damage cannot spread. An alarm would stop the writes of healthy voters, so a
 /// learner that differs is only logged here. It finds the difference in its own check, unless it runs etcd.
-/// A sole voter keeps its learners' answers, because nobody else can show that its own data are damaged.
+/// A sole voter keeps a learner's answer, unless their checksums [explain the difference](super::sole_voter).
 async fn answers_that_count(integrity: &Integrity, mut asked: Vec<Asked>, own: HashPair) -> Vec<Asked> {
     let ignores_learners = !integrity.other_voters().0.is_empty();
+    let mut ignored = Vec::new();
     for other in &mut asked {
         other.normalize(own);
         if !other.differs_from(own.etcd) {
@@ -121,7 +122,10 @@ async fn answers_that_count(integrity: &Integrity, mut asked: Vec<Asked>, own: H
         if own.is_emptied() && may_run_etcd(integrity, other.member).await {
             let reason = "etcd's hash of a store without keys changes while it compacts";
             other.answer = Err(NoSample::Failed(reason.to_owned()));
-        } else if other.is_learner && ignores_learners {
+        } else if other.is_learner
+            && (ignores_learners || !remains_unexplained(integrity, other.member).await)
+        {
+            ignored.push(other.member);
             let learner = format!("{:x}", other.member);
             tracing::error!(
                 learner,
@@ -129,7 +133,7 @@ async fn answers_that_count(integrity: &Integrity, mut asked: Vec<Asked>, own: H
             );
         }
     }
-    asked.retain(|other| !(other.is_learner && ignores_learners));
+    asked.retain(|other| !(other.is_learner && ignores_learners || ignored.contains(&other.member)));
     asked
 }
 

@@ -13,6 +13,7 @@
 //! raised for the whole cluster (member 0). Writes are rejected while the alarm is active.
 //!
 //! Only voters count for the alarm. A learner runs both periodic checks for itself, and stops if it differs.
+//! Between a sole voter and its learner, [their checksums decide](sole_voter).
 
 mod bump;
 mod check;
@@ -21,6 +22,7 @@ mod gate;
 mod hashing;
 mod host;
 mod peers;
+mod sole_voter;
 #[cfg(test)]
 mod tests;
 mod verdict;
