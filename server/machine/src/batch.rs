@@ -204,7 +204,7 @@ impl ApplyBatch<'_> {
         // v2 and v3 requests share one entry type, and only their encoding tells them apart.
         if let Some(request) = v2_request::decode(&data) {
             let request = request.map_err(damaged)?;
-            let outcome = v2_apply::request(self.machine, &self.step, &request);
+            let outcome = v2_apply::request(self.machine, &self.step, at.index, &request);
             self.applied = Some(at);
             return Ok((request.id(), outcome, effects));
         }
@@ -243,7 +243,7 @@ impl ApplyBatch<'_> {
         if let Some(change) = change {
             let counted = v2_apply::of_change(&change);
             self.machine.members().make(&self.step, change);
-            v2_apply::members_changed(self.machine, &self.step, counted);
+            v2_apply::members_changed(self.machine, &self.step, at.index, counted);
         }
         meta::set_conf_state(&self.step, conf_state);
         self.applied = Some(at);
@@ -303,7 +303,7 @@ impl ApplyBatch<'_> {
             Request::Alarm(alarm) => Ok(self.alarm(alarm)),
             // Only members propose the next three requests, so they need no permission and never fail.
             Request::ClusterVersionSet(set) => {
-                v2_apply::set_cluster_version(machine, &self.step, set.ver.clone());
+                v2_apply::set_cluster_version(machine, &self.step, index, set.ver.clone());
                 Ok(Response::Done)
             }
             Request::ClusterMemberAttrSet(set) => {
@@ -311,6 +311,7 @@ impl ApplyBatch<'_> {
                 v2_apply::set_attributes(
                     machine,
                     &self.step,
+                    index,
                     set.member_id,
                     attributes.name,
                     attributes.client_urls,

@@ -33,6 +33,7 @@ mod permissions;
 mod v2_apply;
 mod v2_records;
 mod v2_request;
+mod v2_samples;
 
 pub use alarms::Alarms;
 pub use batch::ApplyBatch;
@@ -49,3 +50,4 @@ pub use v2_apply::{of_change as v2_counts, replay as v2_replay};
 pub use v2_records::V2Records;
 pub use v2_request::cluster_change;
 pub use v2_request::{V2Change, v2_change, v2_is_for_tree, v2_request};
+pub use v2_samples::{V2Sample, V2Samples};

@@ -5,6 +5,7 @@ use crate::{
     checkpoint_term::CheckpointTerm,
     meta::{self, Applied},
     v2_records::V2Records,
+    v2_samples::V2Samples,
 };
 use oxetcd_api::LeaseId;
 use oxetcd_auth::AuthStore;
@@ -25,6 +26,7 @@ pub struct Machine {
     alarms: Alarms,
     auth: AuthStore,
     v2: Mutex<Tree>,
+    v2_samples: Mutex<Option<V2Samples>>,
 }
 
 impl Machine {
@@ -55,7 +57,10 @@ impl Machine {
         let v2 = V2Records::in_buffer(&buffer)?.to_tree().map_err(|error| Failure::V2(error.to_string()))?;
         let leases = Mutex::new(leases);
         let v2 = Mutex::new(v2);
-        Ok((Machine { buffer, store, leases, checkpoint_term, members, alarms, auth, v2 }, compaction))
+        let v2_samples = Mutex::new(None);
+        let machine =
+            Machine { buffer, store, leases, checkpoint_term, members, alarms, auth, v2, v2_samples };
+        Ok((machine, compaction))
     }
 
     /// The underlying write buffer.
@@ -97,6 +102,17 @@ impl Machine {
     /// The tree of the v2 API.
     pub fn v2(&self) -> &Mutex<Tree> {
         &self.v2
+    }
+
+    /// Samples of the v2 tree, if it is in use and an entry has concerned it since this state was opened.
+    pub fn v2_samples(&self) -> Option<V2Samples> {
+        *self.v2_samples.lock()
+    }
+
+    /// Samples `tree`, to which the entry at `log_index` has just been applied.
+    pub(crate) fn sample_v2(&self, log_index: u64, tree: &Tree) {
+        let mut samples = self.v2_samples.lock();
+        *samples = V2Samples::after(*samples, log_index, tree);
     }
 
     /// The last applied entry.

@@ -10,18 +10,19 @@ use oxetcd_api::etcdserverpb::Request;
 use oxetcd_storage::Step;
 use oxetcd_v2::{Elsewhere, Tree};
 
-/// Applies a request.
-pub(crate) fn request(machine: &Machine, step: &Step<'_>, request: &Request) -> Outcome {
+/// Applies the request of the entry at `log_index`.
+pub(crate) fn request(machine: &Machine, step: &Step<'_>, log_index: u64, request: &Request) -> Outcome {
     match v2_request::change(request) {
         V2Change::Attributes { id, name, client_urls } => {
-            set_attributes(machine, step, id, name, client_urls)
+            set_attributes(machine, step, log_index, id, name, client_urls)
         }
-        V2Change::ClusterVersion(version) => set_cluster_version(machine, step, version),
+        V2Change::ClusterVersion(version) => set_cluster_version(machine, step, log_index, version),
         V2Change::None => {
             let mut tree = machine.v2().lock();
             let done = tree.apply(request);
             // The tree is stored even if the request failed, because failures are counted.
             V2Records::store(step, &mut tree);
+            machine.sample_v2(log_index, &tree);
             return done.map(Response::V2).map_err(ApplyError::V2);
         }
     }
@@ -33,29 +34,31 @@ pub(crate) fn request(machine: &Machine, step: &Step<'_>, request: &Request) -> 
 pub(crate) fn set_attributes(
     machine: &Machine,
     step: &Step<'_>,
+    log_index: u64,
     id: u64,
     name: String,
     client_urls: Vec<String>,
 ) {
     if machine.members().set_attributes(step, id, name, client_urls) {
-        members_changed(machine, step, &[Elsewhere::Set]);
+        members_changed(machine, step, log_index, &[Elsewhere::Set]);
     }
 }
 
 /// Stores the cluster version. etcd also keeps it in the v2 tree, so the v2 index advances.
-pub(crate) fn set_cluster_version(machine: &Machine, step: &Step<'_>, version: String) {
+pub(crate) fn set_cluster_version(machine: &Machine, step: &Step<'_>, log_index: u64, version: String) {
     machine.members().set_versions(step, version);
-    members_changed(machine, step, &[Elsewhere::Set]);
+    members_changed(machine, step, log_index, &[Elsewhere::Set]);
 }
 
 /// Advances the v2 index for membership changes. etcd stores its members in the v2 tree, so its index counts
 /// them. The index names in-order keys, which would otherwise differ between the members of a mixed cluster.
-pub(crate) fn members_changed(machine: &Machine, step: &Step<'_>, changes: &[Elsewhere]) {
+pub(crate) fn members_changed(machine: &Machine, step: &Step<'_>, log_index: u64, changes: &[Elsewhere]) {
     let mut tree = machine.v2().lock();
     for change in changes {
         tree.count_elsewhere(*change);
     }
     V2Records::store(step, &mut tree);
+    machine.sample_v2(log_index, &tree);
 }
 
 /// Replays a normal log entry on a tree that was loaded from an earlier snapshot. For configuration changes

@@ -59,7 +59,7 @@ pub use queues::{QueueMetrics, Refused};
 pub use server::ServerMetrics;
 pub use store::StoreMetrics;
 
-use parking_lot::RwLock;
+use parking_lot::Mutex;
 use process::ProcessMetrics;
 use prometheus::{IntCounter, IntCounterVec, Registry};
 use registrar::Registrar;
@@ -109,7 +109,7 @@ pub struct Metrics {
     pub prefixes: OnceLock<PrefixMetrics>,
     process: ProcessMetrics,
     scrapes: IntCounterVec,
-    samplers: RwLock<Vec<Sampler>>,
+    samplers: Mutex<Vec<Sampler>>,
     registry: Registry,
 }
 
@@ -156,7 +156,7 @@ impl Metrics {
             prefixes: OnceLock::new(),
             process: ProcessMetrics::new(&registrar),
             scrapes,
-            samplers: RwLock::new(Vec::new()),
+            samplers: Mutex::new(Vec::new()),
             registry,
         })
     }
@@ -172,17 +172,22 @@ impl Metrics {
     ///
     /// `sampler` runs on the scraping thread, and must not call `render` or `on_scrape`.
     pub fn on_scrape(&self, sampler: impl Fn(&Metrics) + Send + Sync + 'static) {
-        self.samplers.write().push(Box::new(sampler));
+        self.samplers.lock().push(Box::new(sampler));
     }
 
     /// Renders all metrics in the Prometheus text format 0.0.4, sorted by name.
     pub fn render(&self) -> String {
-        for sampler in self.samplers.read().iter() {
+        // The lock is held until the values are gathered. Otherwise a second scrape could replace some of
+        // the gauges that a sampler sets together.
+        let samplers = self.samplers.lock();
+        for sampler in samplers.iter() {
             sampler(self);
         }
         self.process.refresh();
+        let families = self.registry.gather();
+        drop(samplers);
         let text = prometheus::TextEncoder::new()
-            .encode_to_string(&self.registry.gather())
+            .encode_to_string(&families)
             .expect("a registry gathers only families that have a name and a sample");
         self.scrapes.with_label_values(&["200"]).inc();
         text

@@ -208,6 +208,9 @@ pub enum Error {
     /// The named member is unreachable, so it is unknown whether it can apply v2 log entries.
     #[error("etcdserver: v2 API: member {0} is unreachable, so its support for v2 entries is unknown")]
     V2SupportUnknown(String),
+    /// The named member runs an earlier release, which would keep a v2 index of its own after a migration.
+    #[error("etcdserver: v2 API: upgrade member {0} before the first v2 write, or its v2 data may diverge")]
+    V2NeedsUpgrade(String),
 
     /// This member's storage failed. Another member may serve the request.
     #[error("etcdserver: {0}")]
@@ -284,9 +287,12 @@ impl Error {
             MemberExists | PeerUrlExists | MemberNotLearner | LearnerNotReady => {
                 ErrorKind::FailedPrecondition
             }
-            TooManyLearners | CertificateNotForwarded | V2(_) | V2NotEnabled | V2Unsupported(_) => {
-                ErrorKind::FailedPrecondition
-            }
+            TooManyLearners
+            | CertificateNotForwarded
+            | V2(_)
+            | V2NotEnabled
+            | V2Unsupported(_)
+            | V2NeedsUpgrade(_) => ErrorKind::FailedPrecondition,
             ClusterVersionUnavailable | DowngradeInProgress | PermissionKept(_) | PasswordlessUser => {
                 ErrorKind::FailedPrecondition
             }

@@ -33,7 +33,10 @@ pub(crate) async fn answer(member: &Node, request: Request<Drained>) -> Text {
         MEMBER_REPORT if request.method() == Method::POST => {
             Text::ok(member.cluster().report()).with_type(JSON)
         }
-        V2_SUPPORTED if get => Text::ok(if member.v2().is_from_etcd() { V2_FROM_ETCD } else { "true" }),
+        V2_SUPPORTED if get => {
+            let body = if member.v2().is_from_etcd() { V2_FROM_ETCD } else { "true" };
+            Text::ok(body).with_v2_index(member.v2().index())
+        }
         LEASE_RENEW | LEASE_TIME_TO_LIVE => {
             #[cfg(feature = "failpoints")]
             oxetcd_node::failpoint(match request.uri().path() {

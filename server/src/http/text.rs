@@ -4,7 +4,7 @@ use bytes::Bytes;
 use flate2::{Compression, write::GzEncoder};
 use http::{HeaderMap, HeaderValue, StatusCode, header};
 use http_body_util::Full;
-use oxetcd_node::peer_routes::BUMP_REVISION_HEADER;
+use oxetcd_node::peer_routes::{BUMP_REVISION_HEADER, V2_INDEX_HEADER};
 use std::io::Write;
 use tonic::body::Body;
 
@@ -18,6 +18,7 @@ pub(crate) struct Text {
     is_compressed: bool,
     cluster_id: Option<u64>,
     bump_revision: Option<i64>,
+    v2_index: Option<u64>,
 }
 
 impl Text {
@@ -32,6 +33,7 @@ impl Text {
             is_compressed: false,
             cluster_id: None,
             bump_revision: None,
+            v2_index: None,
         }
     }
 
@@ -100,6 +102,11 @@ impl Text {
         Text { bump_revision, ..self }
     }
 
+    /// Adds the header with the v2 index, for peers.
+    pub(crate) fn with_v2_index(self, index: u64) -> Self {
+        Text { v2_index: Some(index), ..self }
+    }
+
     /// As an HTTP response.
     pub(crate) fn into_response(self) -> http::Response<Body> {
         let mut response = http::Response::new(Body::new(Full::new(self.body)));
@@ -107,6 +114,9 @@ impl Text {
         let headers = response.headers_mut();
         if let Some(revision) = self.bump_revision {
             headers.insert(BUMP_REVISION_HEADER, revision.into());
+        }
+        if let Some(index) = self.v2_index {
+            headers.insert(V2_INDEX_HEADER, index.into());
         }
         if !self.content_type.is_empty() {
             headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(self.content_type));

@@ -1,15 +1,16 @@
-//! A member of etcd 3.6 or later joins a cluster that uses the v2 API.
+//! The v2 API in a cluster that has, or had, members of etcd 3.6 or later.
 //!
-//! Such a member would crash on the first v2 entry. `cargo xtask mixed --official FOLDER --only newer` runs
-//! this test with such a release. Older releases read v2 entries, so the test does not apply to them.
+//! Such a member keeps no v2 tree, and would crash on the first v2 entry. `cargo xtask mixed --official FOLDER
+//! --only newer` runs these tests with such a release. They do not apply to older releases.
 
 use crate::{
     harness::{
         cluster::{Cluster, program},
+        member::SNAPSHOTS_RECEIVED,
         v2,
     },
     migration::mixed::official,
-    v2::replication::answered,
+    v2::{indexes::assert_swap_succeeds_everywhere, replication::answered},
 };
 use std::process::Command;
 
@@ -63,4 +64,31 @@ async fn newer_etcd_members_are_excluded_while_v2_data_exists_external() {
     cluster.remove(newer).await;
     assert_eq!(answered(&urls[0], "PUT", "/v2/keys/d/c?value=1").await.status, 201);
     cluster.verify(load).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the official etcd, 3.6 or later: cargo xtask mixed --official FOLDER --only newer"]
+async fn v2_indexes_agree_after_a_migration_and_a_snapshot_from_etcd_external() {
+    if version() < (3, 6) {
+        return oxetcd_testkit::not_applicable("this release is older than 3.6");
+    }
+    let mut cluster = Cluster::start_with(&official(), SIZE, &FLAGS).await;
+    for index in cluster.indices() {
+        cluster.member(index).terminate().await;
+        let leader = cluster.leader_among(&cluster.others(&[index])).await;
+        cluster.write_until_log_is_trimmed(leader).await;
+        cluster.member(index).program = program();
+        cluster.member(index).flags.push("--enable-v2".to_owned());
+        cluster.restart(index).await;
+        if index == 0 {
+            assert!(cluster.member(index).metric(SNAPSHOTS_RECEIVED, "") > 0.0, "etcd sent no snapshot");
+        }
+        // From now on etcd invents other indexes for its snapshots than this member has counted.
+        cluster.member(index).terminate().await;
+        cluster.restart(index).await;
+        if index == 0 {
+            cluster.move_leader(SIZE - 1).await;
+        }
+    }
+    assert_swap_succeeds_everywhere(&mut cluster).await;
 }

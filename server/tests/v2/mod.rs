@@ -3,6 +3,7 @@
 mod ask;
 mod auth;
 mod backup;
+pub(crate) mod indexes;
 mod keys;
 mod lives;
 mod members;

@@ -88,14 +88,16 @@ impl Tree {
         self.last_id += 1;
         let mut node = Node::new(self.last_id, index, expires, content);
         let view = node.view(path, now);
-        let old = self.find(path).ok().map(|old| (old.id, old.expires, old.bytes(path)));
-        if let Some((id, expires, bytes)) = old {
+        let old = self.find(path).ok().map(|old| (old.id, old.expires, old.bytes(path), old.hash()));
+        if let Some((id, expires, bytes, hash)) = old {
             // The new node takes the replaced node's id, so its record overwrites the old one.
             node.id = id;
             self.expiring.dequeue(expires, path);
             self.bytes -= bytes;
+            self.hash -= hash;
         }
         self.bytes += node.bytes(path);
+        self.hash += node.hash();
         self.in_use = true;
         self.store(path, &node);
         if let Some(children) = self.find_mut(dir).and_then(Node::children_mut) {
@@ -108,7 +110,7 @@ impl Tree {
 
     /// Creates the missing directories of a clean path.
     fn make_dirs(&mut self, path: &str) {
-        let Tree { root, index, last_id, changes, bytes, .. } = self;
+        let Tree { root, index, last_id, changes, bytes, hash, .. } = self;
         let mut node = root;
         for (at, name) in path::steps(path) {
             let Some(children) = node.children_mut() else { return };
@@ -116,6 +118,7 @@ impl Tree {
                 *last_id += 1;
                 let dir = Node::dir(*last_id, *index);
                 *bytes += dir.bytes(at);
+                *hash += dir.hash();
                 changes.push(Record::of(at, &dir).into_change(dir.id));
                 dir
             });
@@ -135,6 +138,7 @@ impl Tree {
         let prev_node = before.view(path, now);
         let old_expires = before.expires;
         let old_bytes = before.bytes(path);
+        let old_hash = before.hash();
         self.index += 1;
         let index = self.index;
         let missing = self.error(Code::KeyNotFound, path);
@@ -146,6 +150,7 @@ impl Tree {
         node.expires = expiry.at;
         let after = node.clone();
         self.bytes = self.bytes - old_bytes + after.bytes(path);
+        self.hash += after.hash() - old_hash;
         self.expiring.dequeue(old_expires, path);
         self.expiring.extend(expiry.at.map(|at| (at, path.to_owned())));
         self.store(path, &after);
@@ -184,11 +189,12 @@ impl Tree {
         let (dir, name) = path::split(path);
         let removed =
             self.find_mut(dir).and_then(Node::children_mut).and_then(|children| children.remove(name));
-        let Tree { expiring, hub, changes, bytes, .. } = self;
+        let Tree { expiring, hub, changes, bytes, hash, .. } = self;
         if let Some(removed) = removed {
             removed.walk(path, &mut |path, node| {
                 expiring.dequeue(node.expires, path);
                 *bytes -= node.bytes(path);
+                *hash -= node.hash();
                 changes.push(Change { key: change::node_key(node.id), value: None });
                 hub.notify_at(&event, path, true);
             });

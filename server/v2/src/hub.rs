@@ -83,6 +83,16 @@ impl Hub {
         }
     }
 
+    /// Lets the watchers that wait for the next change get it at index `to`, if it was due at the higher index
+    /// `from`.
+    pub(crate) fn rewind(&mut self, from: u64, to: u64) {
+        for watcher in self.by_path.values_mut().flat_map(BTreeMap::values_mut) {
+            if (to..=from).contains(&watcher.since) {
+                watcher.since = to;
+            }
+        }
+    }
+
     /// Notifies the watchers of a past event. The contents of a removed directory are no longer known, so the
     /// watchers of all paths below it are notified, as they are by a wait for a past index.
     pub(crate) fn replay(&mut self, event: &Arc<Event>) {

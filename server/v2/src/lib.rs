@@ -14,6 +14,7 @@
 //! writes to storage are returned as `Change`s. All members that apply the same log therefore hold the same
 //! tree. Names, codes and JSON match etcd 3.5 exactly, including its quirks, because clients depend on them.
 
+mod alignment;
 mod change;
 mod edit;
 mod error;
@@ -32,6 +33,7 @@ mod time;
 mod tree;
 mod view;
 
+pub use alignment::carry_index;
 pub use change::Change;
 pub use error::{Code, DecodeError, V2Error};
 pub use event::{Action, Event};

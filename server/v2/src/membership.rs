@@ -73,6 +73,11 @@ impl Tree {
             Elsewhere::Updated => self.stats.update_success += 1,
             Elsewhere::Removed => self.stats.delete_success += 1,
         }
+        self.skip_index();
+    }
+
+    /// Consumes an index, with an event that no watcher matches.
+    pub(crate) fn skip_index(&mut self) {
         self.index += 1;
         self.record(event(self.index));
     }

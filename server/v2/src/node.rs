@@ -4,7 +4,7 @@
 
 use crate::{NodeView, path, time};
 use oxetcd_api::internal::limits;
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, num::Wrapping, sync::Arc};
 
 /// What a node holds. It is copied on write, so a clone is a cheap snapshot of a subtree.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,6 +49,14 @@ impl Node {
     /// Bytes of its path and value.
     pub(crate) fn bytes(&self, path: &str) -> u64 {
         (path.len() + self.value().len()) as u64
+    }
+
+    /// Its term in [`Tree::hash`](crate::Tree::hash).
+    pub(crate) fn hash(&self) -> Wrapping<u32> {
+        /// 2^64 divided by the golden ratio, which spreads neighbouring numbers over the high bits.
+        const SPREAD: u64 = 0x9e37_79b9_7f4a_7c15;
+        let mixed = (self.created.wrapping_mul(SPREAD).rotate_left(32) ^ self.modified).wrapping_mul(SPREAD);
+        Wrapping((mixed >> 32) as u32)
     }
 
     pub(crate) fn children(&self) -> Option<&BTreeMap<String, Node>> {

@@ -204,6 +204,7 @@ impl Tree {
         let (dir, name) = path::split(at);
         self.expiring.extend(node.expires.map(|expires| (expires, at.to_owned())));
         self.bytes += node.bytes(at);
+        self.hash += node.hash();
         let parent =
             path::steps(dir).try_fold(&mut self.root, |node, (_, name)| node.children_mut()?.get_mut(name));
         let children = parent

@@ -13,7 +13,7 @@ use crate::{
     stats::count,
 };
 use oxetcd_api::{etcdserverpb::Request, internal::limits};
-use std::{collections::BTreeSet, sync::Arc};
+use std::{collections::BTreeSet, num::Wrapping, sync::Arc};
 
 /// Directories that exist from the start and cannot be changed: the cluster's and the clients'.
 pub(crate) const NAMESPACES: [&str; 2] = ["0", "1"];
@@ -47,6 +47,8 @@ pub struct Tree {
     pub(crate) expiring: BTreeSet<(i64, String)>,
     /// Bytes of all paths and values.
     pub(crate) bytes: u64,
+    /// The sum of [`Node::hash`] over the nodes that clients have created.
+    pub(crate) hash: Wrapping<u32>,
     pub(crate) last_id: u64,
     pub(crate) last_time: i64,
     pub(crate) changes: Vec<Change>,
@@ -71,6 +73,7 @@ impl Default for Tree {
             hub: Hub::default(),
             expiring: BTreeSet::new(),
             bytes: 0,
+            hash: Wrapping(0),
             last_id: NAMESPACES.len() as u64,
             last_time: 0,
             changes: Vec::new(),
@@ -94,6 +97,13 @@ impl Tree {
     /// Bytes of all paths and values in it.
     pub fn bytes(&self) -> u64 {
         self.bytes
+    }
+
+    /// A hash of the indexes of all nodes, to compare members by. It leaves out paths and values, so that
+    /// publishing it reveals no secret. Members that differ in a value have also changed it at different
+    /// indexes.
+    pub fn hash(&self) -> u32 {
+        self.hash.0
     }
 
     /// The counters.
@@ -360,6 +370,7 @@ impl Tree {
     /// # Errors
     /// When the operation fails.
     pub fn apply(&mut self, request: &Request) -> Result<Option<Arc<Event>>, V2Error> {
+        self.align(request);
         if request.time() != 0 {
             self.last_time = self.last_time.max(request.time());
         }

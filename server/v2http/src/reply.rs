@@ -96,7 +96,9 @@ pub(crate) fn to_v2(error: Error) -> V2Error {
     match error {
         Error::V2(error) => error,
         // Clients take a status of 500 for a missing leader, and hide its cause.
-        Error::V2NotEnabled => V2Error::request(Code::RootReadOnly, error.to_string()),
+        Error::V2NotEnabled | Error::V2NeedsUpgrade(_) => {
+            V2Error::request(Code::RootReadOnly, error.to_string())
+        }
         error => V2Error::request(Code::RaftInternal, error.to_string()),
     }
 }

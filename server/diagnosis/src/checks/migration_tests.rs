@@ -185,3 +185,26 @@ fn rollback_depends_on_the_cluster_version_and_on_v2_writes() {
         assert!(!text.contains("downgrade"), "{text}");
     }
 }
+
+#[test]
+fn v2_samples_are_compared_only_at_the_same_log_index() {
+    let series = |kind: &str, [log_index, index, hash]: [u64; 3]| {
+        [("log_index", log_index), ("index", index), ("hash", hash)]
+            .map(|(name, value)| format!("oxetcd_v2_sample_{name}{{sample=\"{kind}\"}} {value}\n"))
+            .concat()
+    };
+    let first = series("latest", [2000, 50, 7]) + &series("periodic", [1024, 20, 3]);
+    for (latest, periodic, expected) in [
+        ([2000, 50, 7], [1024, 20, 3], ""),
+        ([2001, 51, 8], [1024, 20, 3], ""),
+        ([2000, 51, 7], [2000, 51, 7], "CRITICAL v2-mismatch"),
+        ([2000, 50, 8], [2000, 50, 8], "CRITICAL v2-mismatch"),
+        // A busy cluster, in which the latest samples are never of the same entry.
+        ([2001, 51, 8], [1024, 21, 4], "CRITICAL v2-mismatch"),
+    ] {
+        let second = series("latest", latest) + &series("periodic", periodic);
+        let mut evidence = cluster(&["3.7.5"; 3], 3, &first);
+        evidence.probes[1] = cluster(&["3.7.5"; 3], 3, &second).probes.remove(1);
+        assert_eq!(names(&report(&evidence)), expected, "{latest:?} {periodic:?}");
+    }
+}

@@ -20,6 +20,7 @@ mod split;
 #[cfg(test)]
 mod tests;
 mod unknown;
+mod v2;
 
 use super::{
     evidence::{Evidence, MemberState},
@@ -70,6 +71,7 @@ pub(super) fn diagnose(evidence: &Evidence, limits: &Limits, etcdctl: &str) -> R
     let is_split = split::check(&cluster, &mut report);
     for check in [
         members::check,
+        v2::check,
         space::check,
         archive::check,
         autopilot::check,

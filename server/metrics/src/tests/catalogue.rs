@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-/// Name, type, labels and bucket bounds of etcd 3.7.1's metrics, but for those of the Go run time.
+/// Name, type, labels and bucket bounds of etcd 3.7.5's metrics, but for those of the Go run time.
 const ETCD: &str = include_str!("etcd.tsv");
 
 #[derive(Debug, Default)]
@@ -44,6 +44,7 @@ pub(super) fn used() -> Arc<Metrics> {
     for family in [&metrics.store.reads_failed, &metrics.store.writes_failed] {
         family.with_label_values(&["get"]);
     }
+    metrics.store.set_sample("latest", 1, 1, 1);
     metrics.health.checked("livez", "serializable_read", true);
     metrics.queues.set_certificate_expiry("cert-file", 1);
     metrics.queues.overload.held_back("127.0.0.1", "memory");

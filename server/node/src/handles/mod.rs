@@ -20,6 +20,7 @@ mod response;
 mod snapshot;
 mod users;
 mod v2;
+mod v2_peers;
 mod watches;
 mod write;
 

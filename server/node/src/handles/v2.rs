@@ -1,21 +1,12 @@
 //! The handle for the v2 store.
 
+use super::v2_peers::{self, PeerIndexes, UNSUPPORTED_SINCE};
 use crate::{
-    Error,
-    authn::Logins,
-    clock::unix_nanos,
-    cluster_view::ClusterView,
-    coordination::origin::FirstV2Write,
-    database::Database,
-    log_client::LogClient,
-    overload::background,
-    peer::{PeerRequest, routes::V2_SUPPORTED},
-    space::quota,
+    Error, authn::Logins, clock::unix_nanos, cluster_view::ClusterView, coordination::origin::FirstV2Write,
+    database::Database, log_client::LogClient, overload::background, space::quota,
 };
-use futures::future::join_all;
-use http::StatusCode;
 use oxetcd_api::{etcdserverpb::Request, internal::limits};
-use oxetcd_machine::{Member, Response, meta::version_parts};
+use oxetcd_machine::{Response, meta::version_parts};
 use oxetcd_metrics::Metrics;
 use oxetcd_v2::{Event, Sink, Stats, Tree, V2Error, Watch, WatchId};
 use std::{sync::Arc, time::Duration};
@@ -41,6 +32,11 @@ impl V2<'_> {
     /// Whether this member's cluster was migrated from etcd.
     pub fn is_from_etcd(self) -> bool {
         self.first_write.is_from_etcd
+    }
+
+    /// The index of the last change in this member's state.
+    pub fn index(self) -> u64 {
+        self.database.machine().v2().lock().index()
     }
 
     /// Reads a node from this member's state.
@@ -85,8 +81,8 @@ impl V2<'_> {
     }
 
     /// Proposes a write, and resolves when this member has applied it.
-    pub async fn write(self, request: Request) -> Result<Arc<Event>, Error> {
-        check_readers(self.database, self.log, self.cluster).await?;
+    pub async fn write(self, mut request: Request) -> Result<Arc<Event>, Error> {
+        let peers = v2_peers::check(self.database, self.log, self.cluster).await?;
         if ["PUT", "POST"].contains(&request.method()) {
             let added_bytes = (request.path().len() + request.val().len()) as u64;
             if self.database.machine().v2().lock().bytes() + added_bytes > limits::V2_TREE_BYTES {
@@ -98,6 +94,9 @@ impl V2<'_> {
         let is_first = self.check_first_write(&request).await?;
         if is_first && self.first_write.is_from_etcd && !self.first_write.is_requested {
             return Err(Error::V2NotEnabled);
+        }
+        if let Some(index) = self.common_index(peers)? {
+            oxetcd_v2::carry_index(&mut request, index);
         }
         let proposal = self.log.submit_v2(request, None)?;
         // The warning does not wait for the response, because the entry may commit even if the client
@@ -111,6 +110,24 @@ impl V2<'_> {
         match self.with_timeout(proposal).await? {
             Response::V2(Some(event)) => Ok(event),
             _ => Err(Error::UnexpectedResponse),
+        }
+    }
+
+    /// The index that all members must adopt before they apply a write, if any.
+    /// `server/v2/src/alignment.rs` explains why.
+    fn common_index(self, peers: PeerIndexes) -> Result<Option<u64>, Error> {
+        match peers {
+            PeerIndexes::InStep => Ok(None),
+            // With the highest index, no client sees the index go back.
+            PeerIndexes::UpTo(highest) => Ok(Some(self.index().max(highest))),
+            PeerIndexes::Fixed { member } => {
+                let version = self.cluster.version().as_deref().and_then(version_parts);
+                if self.first_write.is_from_etcd && version >= Some(UNSUPPORTED_SINCE) {
+                    return Err(Error::V2NeedsUpgrade(member));
+                }
+                // Here the members have counted the same log, and all must go on counting as that member does.
+                Ok(None)
+            }
         }
     }
 
@@ -174,61 +191,4 @@ impl V2<'_> {
     async fn with_timeout<T>(self, work: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
         tokio::time::timeout(self.log.limits().request_timeout, work).await.unwrap_or(Err(Error::Timeout))
     }
-}
-
-// Checks that every member can apply v2 log entries.
-//
-// etcd 3.6 and later crash on such an entry, so the other members are queried before the first write; for a
-// member that is down, its last response counts. While the store has visible content, no query is needed:
-// the others send nothing to a member without v2 support (see `oxetcd_peer::PeerHost::has_v2`). Once the
-// store is empty again, such a member may have joined, which its request headers reveal.
-
-/// The first version of etcd without v2 support.
-const UNSUPPORTED_SINCE: (u64, u64) = (3, 6);
-/// A query may take an election timeout, and at least this long.
-const MIN_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// Fails if some member might be unable to apply a v2 write.
-async fn check_readers(database: &Database, log: &LogClient, cluster: &ClusterView) -> Result<(), Error> {
-    let (mut others, in_use, needs_support) = {
-        let machine = database.machine();
-        let members = machine.members().list();
-        let store = machine.v2().lock();
-        (members, store.is_in_use(), store.needs_v2_support())
-    };
-    if needs_support || !log.rules().admits_etcd {
-        return Ok(());
-    }
-    others.retain(|other| other.id != log.member_id());
-    if in_use {
-        let unable = others.iter().find(|other| cluster.reads_v2(other.id) == Some(false));
-        return unable.map_or(Ok(()), |unable| Err(Error::V2Unsupported(name(unable))));
-    }
-    let queries = others.iter().map(|other| async move {
-        match supports_v2(log, cluster, other.id).await.or_else(|| cluster.reads_v2(other.id)) {
-            // The member has never started. It is checked at its first start, like one that is added later.
-            None if other.client_urls.is_empty() => Ok(()),
-            Some(true) => Ok(()),
-            Some(false) => Err(Error::V2Unsupported(name(other))),
-            None => Err(Error::V2SupportUnknown(name(other))),
-        }
-    });
-    join_all(queries).await.into_iter().collect()
-}
-
-/// A member's name, or its id if it has published none.
-fn name(member: &Member) -> String {
-    if member.name.is_empty() { format!("{:x}", member.id) } else { member.name.clone() }
-}
-
-/// `None` if the member does not respond.
-async fn supports_v2(log: &LogClient, cluster: &ClusterView, id: u64) -> Option<bool> {
-    let timeout = log.leadership().election.max(MIN_TIMEOUT);
-    let supported = cluster.ask(id, PeerRequest::get(V2_SUPPORTED).within(timeout)).await.ok()?;
-    if supported.status == StatusCode::OK {
-        return Some(true);
-    }
-    let version = cluster.ask(id, PeerRequest::get("/version").within(timeout)).await.ok()?;
-    let version: serde_json::Value = serde_json::from_slice(&version.body).ok()?;
-    version_parts(version["etcdserver"].as_str()?).map(|version| version < UNSUPPORTED_SINCE)
 }

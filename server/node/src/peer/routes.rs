@@ -16,6 +16,9 @@ pub const ID_NOT_FOUND: &str = "membership: ID not found";
 pub const V2_SUPPORTED: &str = "/v2/spoken";
 /// The answer to that of a member whose cluster was migrated from etcd.
 pub const V2_FROM_ETCD: &str = "from-etcd";
+/// The header of that answer with the member's v2 index. A member that sends it also adopts the index that a
+/// write carries.
+pub const V2_INDEX_HEADER: &str = "x-oxetcd-v2-index";
 /// Returns a process's autopilot report. A POST of peer URLs asks for theirs to be fetched. etcd does not
 /// have this route.
 pub const AUTOPILOT: &str = "/autopilot";

@@ -123,7 +123,11 @@ fn sample_queues(metrics: &Metrics, database: &Database, log: &LogClient) {
 fn look_at_v2(metrics: &Metrics, database: &Database) {
     let store = &metrics.store;
     let machine = database.machine();
-    // Held to the end, so that two scrapes do not add the same difference.
+    if let Some(samples) = machine.v2_samples() {
+        for (name, sample) in [("latest", samples.latest), ("periodic", samples.periodic)] {
+            store.set_sample(name, sample.log_index, sample.index, sample.hash);
+        }
+    }
     let tree = machine.v2().lock();
     metrics.server.v2_written.set(i64::from(tree.is_in_use()));
     let stats = tree.stats();

@@ -9,7 +9,10 @@ use crate::{
     },
     migration::mixed::official,
     recovery::corruption::damage,
-    v2::replication::answered,
+    v2::{
+        indexes::{assert_swap_succeeds_everywhere, restart_with_record},
+        replication::answered,
+    },
 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -31,6 +34,27 @@ async fn different_values_and_a_closed_way_back() {
     cluster.restart(1).await;
     let report = doctor.awaiting("rollback to etcd is not possible").finds(&["hash-mismatch"]).await;
     report.assert_shows("hash-mismatch", "critical", "m1 has hash");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
+async fn different_v2_indexes_are_found_and_a_restore_repairs_them() {
+    if !require_ours() {
+        return;
+    }
+    let mut cluster = Cluster::start(2).await;
+    let url = cluster.member(0).url();
+    answered(&url, "PUT", "/v2/keys/a?value=1").await;
+    answered(&cluster.member(1).url(), "GET", "/v2/keys/a?quorum=true").await;
+    restart_with_record(&mut cluster, 1, "v2/h", br#"{"index":100}"#).await;
+    let doctor = Doctor::at(&url).ignoring(&["even-voters"]);
+    let report = doctor.finds(&["v2-mismatch"]).await;
+    report.assert_shows("v2-mismatch", "critical", "m1 has v2 index 101");
+    let file = cluster.backup(0).await;
+    cluster.restore(&file, &[0, 1], &[]);
+    cluster.start_together(&[0, 1]).await;
+    assert_swap_succeeds_everywhere(&mut cluster).await;
+    doctor.finds(&[]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -202,6 +202,7 @@ impl Both {
     /// Replaces the tree by a round trip through etcd's snapshot JSON, keeping the watchers.
     fn take_elsewhere(&mut self) -> Result<(), oxetcd_v2::DecodeError> {
         let mut moved = Tree::from_snapshot(self.tree.to_snapshot(None)?.as_bytes())?;
+        assert_eq!(moved.hash(), self.tree.hash(), "the running hash differs from a new one");
         moved.adopt_watchers(&mut self.tree);
         self.tree = moved;
         self.records.clear();

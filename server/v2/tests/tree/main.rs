@@ -1,6 +1,7 @@
 //! Compares the tree with a model, and single responses with etcd's exact JSON.
 
 mod against;
+mod alignment;
 mod deep;
 mod kept;
 mod model;
