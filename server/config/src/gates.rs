@@ -97,6 +97,12 @@ pub const GATES: &[Gate] = &[
     ),
     gate("LeaseCheckpointPersist", Stage::Alpha, "Persist lease checkpoints across restarts.")
         .without_effect("lease checkpoints are always persisted"),
+    gate(
+        "NonBlockingDefrag",
+        Stage::Beta,
+        "Serve requests during defragmentation. A feature gate of etcd 3.8.",
+    )
+    .without_effect("defragmentation never blocks requests"),
     gate("PriorityRequest", Stage::Alpha, "Admit lease revocations, compactions and alarms under overload.")
         .without_effect("these requests are always admitted"),
     gate(
@@ -245,6 +251,7 @@ mod tests {
             &["AllAlpha=true,LeaseCheckpoint=false"],
             Ok(&[("LeaseCheckpoint", false), ("PriorityRequest", true), ("FastLeaseKeepAlive", true)]),
         );
+        check(&["NonBlockingDefrag=true"], Ok(&[("NonBlockingDefrag", true)]));
         check(&["AllBeta=false"], Ok(&[("FastLeaseKeepAlive", false)]));
         check(&["AllAlpha=false"], Ok(&[("CompactHashCheck", false), ("InitialCorruptCheck", false)]));
         check(

@@ -248,7 +248,9 @@ async fn both_checks_refuse_the_stopped_directories_that_a_start_refuses() {
     let surplus = [(Table::Members, "ab", SURPLUS.as_bytes()), (Table::Cluster, "clusterVersion", b"3.6.0")];
     let faults: [(&str, &dyn Fn()); 3] = [
         ("refusing to take over", &|| alter(&dir, &surplus)),
-        ("layout version", &|| alter(&dir, &[(Table::Meta, "storageVersion", b"3.8.0")])),
+        ("etcdutl migrate --data-dir DIR --target-version 3.7", &|| {
+            alter(&dir, &[(Table::Meta, "storageVersion", b"3.8.0")])
+        }),
         ("is corrupt at offset", &|| fs::write(&segment, [7; 4096]).unwrap()),
     ];
     for (cause, damage) in faults {

@@ -180,7 +180,7 @@ fn every_gate_is_known_with_its_stage_and_default() {
     let rows = rows("feature-gate:");
     let names = GATES.iter().map(|gate| gate.name);
     let own: Vec<_> = names.filter(|name| rows.iter().all(|row| row.name != *name)).collect();
-    assert_eq!(own, ["RedirectClients", "SlowDiskHandover"]);
+    assert_eq!(own, ["NonBlockingDefrag", "RedirectClients", "SlowDiskHandover"]);
     for row in rows {
         let gate = GATES.iter().find(|gate| gate.name == row.name).expect(row.name);
         let on = gate.default != ENABLED_BY_DEFAULT.contains(&row.name);

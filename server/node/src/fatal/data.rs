@@ -39,7 +39,8 @@ pub enum DataError {
     WalMissing { dir: PathBuf },
     #[error(
         "the engine has applied entry {applied}, but the write-ahead log in {} ends at {last}: the log has lost its end, \
-         or they do not belong together (check --wal-dir). {DAMAGED_LOG}",
+         or they do not belong together (check --wal-dir). A forced start cannot help, because its adjusted commit index \
+         is ahead of the last WAL entry. {DAMAGED_LOG}",
         dir.display()
     )]
     WalBehindEngine { dir: PathBuf, applied: u64, last: u64 },
@@ -48,7 +49,11 @@ pub enum DataError {
         wal_dir.display()
     )]
     OtherCluster { id: u64, wal_dir: PathBuf },
-    #[error("the data dir has layout version {version:?}, this program knows up to 3.7")]
+    #[error(
+        "the data dir has layout version {version:?}, this program knows up to 3.7. To convert data of etcd 3.8, such as \
+         a restored backup, run that release's `etcdutl migrate --data-dir DIR --target-version 3.7`. If etcd 3.8 still \
+         runs the cluster, run `etcdctl downgrade enable 3.7` instead"
+    )]
     StorageVersion { version: String },
     #[error(
         "neither the write-ahead log nor the database names a voting member: the data dir is incomplete. Restore it from \
