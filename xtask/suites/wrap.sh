@@ -4,9 +4,10 @@
 # etcd's harness removes those variables from the environment of the programs that it starts.
 wrap_programs() {
     [ -n "${OXETCD_LIMITS:-}${ETCD_BACKEND:-}$*" ] || return 0
-    local name flags
+    local name flags wrapped
     wrapped=$(mktemp -d)
-    trap 'rm -rf "$wrapped"' EXIT
+    wrappers+=("$wrapped")
+    trap 'rm -rf "${wrappers[@]}"' EXIT
     mkdir -p "$out/paths"
     ln -s "$programs"/* "$wrapped"
     for name in etcd etcdctl etcdutl; do

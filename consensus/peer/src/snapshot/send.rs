@@ -53,7 +53,7 @@ pub(crate) async fn send(peer: &Peer, message: Message) -> bool {
     peer.observer.snapshot_send_ended(sent.is_ok().then(|| begun.elapsed()));
     match sent {
         Ok(bytes) => {
-            tracing::info!(peer = %Id(peer.id), index, bytes, took = ?begun.elapsed(), "sent a snapshot");
+            tracing::info!(peer = %Id(peer.id), index, bytes, took = ?begun.elapsed(), "sent database snapshot");
             peer.observer.sent(bytes);
             peer.status.succeeded();
             peer.snapshots_lost.store(0, Ordering::Relaxed);
