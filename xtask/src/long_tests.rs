@@ -84,7 +84,7 @@ pub(crate) struct Life {
     #[arg(long)]
     seed: Option<u32>,
     /// Official releases that share a cluster with ours, in turn; built with Go.
-    #[arg(long, value_delimiter = ',', default_values = ["3.5.33", "3.6.14", official::CURRENT])]
+    #[arg(long, value_delimiter = ',', default_values = ["3.5.33", "3.6.18", official::CURRENT])]
     releases: Vec<String>,
 }
 

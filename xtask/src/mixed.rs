@@ -54,7 +54,7 @@ pub(crate) struct Options {
     #[arg(long)]
     few_orders: bool,
     /// The official release to downgrade to, and a further one to start new clusters with; built with Go.
-    #[arg(long, default_value = "3.6.14")]
+    #[arg(long, default_value = "3.6.18")]
     previous: Option<String>,
     /// Instead, upgrade clusters under load from the release of ours whose programs are in this directory.
     #[arg(long)]

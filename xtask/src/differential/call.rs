@@ -120,7 +120,7 @@ fn normalise(message: &mut DynamicMessage) {
     }
 }
 
-/// Removes the leases from the responses to keys-only ranges, also within transactions. etcd 3.7.1 omits most
+/// Removes the leases from the responses to keys-only ranges, also within transactions. etcd 3.7.5 omits most
 /// of them: see docs/differences.md.
 fn normalise_keys_only(request: &DynamicMessage, response: &mut DynamicMessage) {
     let (asked, answered) = match response.descriptor().name() {

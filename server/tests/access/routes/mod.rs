@@ -300,7 +300,7 @@ fn verdict(path: &str, response: &str) -> Verdict {
     }
 }
 
-/// Over a WebSocket, etcd 3.7.1 answers only the methods that take a stream: the others wait for the body to
+/// Over a WebSocket, etcd 3.7.5 answers only the methods that take a stream: the others wait for the body to
 /// end.
 fn etcd_answers(row: &Row) -> bool {
     let takes_stream = ["/v3/watch", "/v3/lease/keepalive"].contains(&&*row.path());

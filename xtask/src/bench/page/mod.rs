@@ -18,7 +18,7 @@ use table::{Figure, Table};
 
 /// Three members are compared with this release too, which is faster than the current one for a single
 /// client.
-const PREVIOUS: &str = "3.6.14";
+const PREVIOUS: &str = "3.6.18";
 
 /// Takes a row's name, a figure and its value.
 pub(super) type Record<'a> = &'a mut dyn FnMut(&str, Figure, f64);
