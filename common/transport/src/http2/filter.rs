@@ -3,6 +3,8 @@
 //! * An invalid `:authority` is replaced.
 //! * Small DATA frames that arrive together are merged, and empty ones dropped: h2 limits the number of both.
 //! * A header block in many small CONTINUATION frames is put into few large ones, for the same reason.
+//! * The connection preface is passed on in one piece. hyper-util first reads every connection as HTTP/1, and
+//!   changes to HTTP/2 only if its parser fails on the whole preface. It answers a part of it with an error.
 //!
 //! Other payloads are skipped by their length, and input that needs no change is not copied. HTTP/1 passes
 //! untouched.
@@ -21,13 +23,13 @@ const MAX_BLOCK_BYTES: usize = HEADER_LIST_BYTES as usize / 2 * 3;
 /// The filter of one connection's input. It holds at most one frame and one header block.
 #[derive(Default)]
 pub struct Filter {
-    /// The number of bytes that matched the preface.
-    preface: usize,
+    /// Set once the preface has passed.
+    is_http2: bool,
     /// Set for HTTP/1, and after a connection error that h2 is about to find.
     is_transparent: bool,
     /// The bytes of the current frame that are still to pass.
     remaining: usize,
-    /// An incomplete frame header, or an incomplete frame of a header block.
+    /// An incomplete preface, frame header, or frame of a header block.
     held: Vec<u8>,
     /// A header block that awaits CONTINUATION frames, and the header of its first frame.
     block: Option<(Head, Vec<u8>)>,
@@ -92,7 +94,7 @@ impl Filter {
     }
 
     pub(crate) fn is_http2(&self) -> bool {
-        self.preface == PREFACE.len()
+        self.is_http2
     }
 
     /// The number of frames passed on since the last call.
@@ -123,16 +125,28 @@ impl Filter {
             let passed = out.pass(&input[..self.remaining.min(input.len())]);
             self.remaining -= passed;
             Some(passed)
-        } else if self.is_http2() {
+        } else if self.is_http2 {
             self.frame(input, out)
         } else {
-            let start = &input[..input.len().min(PREFACE.len() - self.preface)];
-            match PREFACE[self.preface..].starts_with(start) {
-                true => self.preface += start.len(),
-                false => self.is_transparent = true,
-            }
-            Some(out.pass(start))
+            self.first_bytes(input, out)
         }
+    }
+
+    /// Decides between HTTP/1 and HTTP/2, as hyper does after us.
+    fn first_bytes(&mut self, input: &[u8], out: &mut Output<'_>) -> Option<usize> {
+        if input.starts_with(PREFACE) {
+            self.is_http2 = true;
+            return Some(out.pass(PREFACE));
+        }
+        if PREFACE.starts_with(input) {
+            return None;
+        }
+        // hyper also accepts a preface after empty lines, and that connection needs this filter too.
+        if matches!(input, [b'\r' | b'\n', ..]) {
+            return Some(out.pass(&input[..1]));
+        }
+        self.is_transparent = true;
+        Some(0)
     }
 
     fn frame(&mut self, input: &[u8], out: &mut Output<'_>) -> Option<usize> {

@@ -111,3 +111,28 @@ fn input_that_the_filter_cannot_parse_passes_unchanged() {
         assert_eq!([&input[..unchanged], &rest].concat(), input);
     }
 }
+
+#[tokio::test]
+async fn a_preface_in_pieces_opens_a_filtered_connection() {
+    // An HTTP/1 parser would skip the empty line, which must not take the connection past the filter.
+    for (empty_line, read_bytes) in (1..=24).flat_map(|bytes| [("", bytes), ("\r\n", bytes)]) {
+        let mut peer = Peer::connect(describing(), read_bytes);
+        peer.send(&[empty_line.as_bytes(), &preface()].concat()).await;
+        assert_eq!(peer.next().await.expect("a frame").0, SETTINGS, "reads of {read_bytes} bytes");
+        peer.send(&request(1, b"\x83\x86\x84\x01\x01/")).await;
+        assert_eq!(peer.expect(DATA, 1).await, format!("{REPLACED}  0"));
+    }
+}
+
+#[test]
+fn an_http1_request_that_begins_like_the_preface_passes_whole() {
+    let request = b"PRI * HTTP/1.1\r\n\r\n";
+    let mut filter = Filter::default();
+    let mut output = Vec::new();
+    for byte in request.chunks(1) {
+        let mut rest = Vec::new();
+        let unchanged = filter.push(byte, &mut rest);
+        output.extend(byte[..unchanged].iter().chain(&rest));
+    }
+    assert_eq!(output, request);
+}
