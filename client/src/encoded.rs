@@ -12,9 +12,15 @@ use std::sync::Arc;
 use tonic::{
     Request, Status,
     client::Grpc,
-    codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder},
+    codec::{BufferSettings, Codec, DecodeBuf, Decoder, EncodeBuf, Encoder},
     transport::Channel,
 };
+
+/// The prefix of a gRPC message: a flag and the length.
+const PREFIX_BYTES: usize = 5;
+/// The first size of a response's buffer, which grows as needed. tonic's default of 8 KiB is slow to allocate,
+/// and would stay allocated for as long as the caller keeps a key or value of the response.
+const RESPONSE_BUFFER_BYTES: usize = 512;
 
 impl Client {
     /// Calls the unary method at `path`, and returns its response in wire format. Limits, credentials and
@@ -54,9 +60,10 @@ impl Client {
     ) -> BoxFuture<'_, Result<Bytes, Error>> {
         let request = AnyRequest(request);
         Box::pin(async move {
-            let uri =
-                PathAndQuery::try_from(path).map_err(|error| Status::invalid_argument(error.to_string()))?;
-            self.check_size(path, request.0.wire_bytes())?;
+            let uri = PathAndQuery::from_maybe_shared(Bytes::from_static(path.as_bytes()));
+            let uri = uri.map_err(|error| Status::invalid_argument(error.to_string()))?;
+            let request_bytes = request.0.wire_bytes();
+            self.check_size(path, request_bytes)?;
             let uri = &uri;
             let limit = self.inner.config.max_receive_bytes;
             let limit = limit.min(self.options.max_receive_bytes.unwrap_or(limit));
@@ -65,7 +72,7 @@ impl Client {
                 grpc.ready()
                     .await
                     .map_err(|error| Status::unknown(format!("Service was not ready: {error}")))?;
-                grpc.unary(request, uri.clone(), EncodeOnly).await
+                grpc.unary(request, uri.clone(), EncodeOnly { request_bytes }).await
             };
             let mut timeouts = 0;
             loop {
@@ -99,7 +106,10 @@ impl<M: Message> AnyMessage for M {
 struct AnyRequest(Arc<dyn AnyMessage>);
 
 /// Encodes requests, and leaves responses as they are.
-struct EncodeOnly;
+#[derive(Clone, Copy)]
+struct EncodeOnly {
+    request_bytes: usize,
+}
 
 impl Codec for EncodeOnly {
     type Encode = AnyRequest;
@@ -108,11 +118,11 @@ impl Codec for EncodeOnly {
     type Decoder = Self;
 
     fn encoder(&mut self) -> Self {
-        EncodeOnly
+        *self
     }
 
     fn decoder(&mut self) -> Self {
-        EncodeOnly
+        *self
     }
 }
 
@@ -123,6 +133,10 @@ impl Encoder for EncodeOnly {
     fn encode(&mut self, request: AnyRequest, out: &mut EncodeBuf<'_>) -> Result<(), Status> {
         request.0.encode_into(out).map_err(|error| Status::internal(error.to_string()))
     }
+
+    fn buffer_settings(&self) -> BufferSettings {
+        BufferSettings::new(PREFIX_BYTES + self.request_bytes, usize::MAX)
+    }
 }
 
 impl Decoder for EncodeOnly {
@@ -131,5 +145,9 @@ impl Decoder for EncodeOnly {
 
     fn decode(&mut self, message: &mut DecodeBuf<'_>) -> Result<Option<Bytes>, Status> {
         Ok(Some(message.copy_to_bytes(message.remaining())))
+    }
+
+    fn buffer_settings(&self) -> BufferSettings {
+        BufferSettings::new(RESPONSE_BUFFER_BYTES, usize::MAX)
     }
 }

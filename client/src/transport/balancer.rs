@@ -161,7 +161,7 @@ impl Balancer {
 
     /// An open connection to a member that is not excluded.
     pub(crate) fn pick_now(&self, excluded: &Excluded) -> Option<Picked> {
-        self.scan(Instant::now(), excluded).picked
+        self.scan(excluded).picked
     }
 
     /// Waits for a connection, until the last dial to each member has failed.
@@ -186,11 +186,10 @@ impl Balancer {
 
     async fn wait(&self, excluded: &Excluded, keep_waiting: bool) -> Option<Picked> {
         loop {
-            // Registered before looking, so that a dial which ends in between is not missed.
+            // Created before looking, so that a dial which ends in between is not missed: `notify_waiters`
+            // reaches it even if it has not been polled.
             let changed = self.changed.notified();
-            tokio::pin!(changed);
-            changed.as_mut().enable();
-            let Found { picked, dialing, retry_at } = self.scan(Instant::now(), excluded);
+            let Found { picked, dialing, retry_at } = self.scan(excluded);
             if picked.is_some() || (!dialing && !keep_waiting) {
                 return picked;
             }
@@ -204,7 +203,7 @@ impl Balancer {
     }
 
     /// Looks for the next ready member, and dials those that need it.
-    fn scan(&self, now: Instant, excluded: &Excluded) -> Found {
+    fn scan(&self, excluded: &Excluded) -> Found {
         let start = self.next.fetch_add(1, Ordering::Relaxed);
         let mut found = Found { picked: None, dialing: false, retry_at: None };
         let slots = self.slots();
@@ -214,12 +213,12 @@ impl Balancer {
                 .picked
                 .as_ref()
                 .is_none_or(|picked| picked.owes_answer() && !slot.owes_answer.load(Ordering::Relaxed));
-            match slot.offer(now) {
-                Offer::Ready(channel, generation) if is_better => {
+            match slot.offer(is_better) {
+                Offer::Ready(channel, generation) => {
                     self.has_connected.store(true, Ordering::Relaxed);
                     found.picked = Some(Picked { channel, slot: slot.clone(), generation });
                 }
-                Offer::Ready(..) => {}
+                Offer::Spare => {}
                 Offer::Dialing => found.dialing = true,
                 Offer::Dial => {
                     slot.dial(&self.changed);

@@ -7,7 +7,7 @@
 
 use super::frames::{ACK, CLIENT_PREFACE_BYTES, DATA, Frames, HEADERS, PING, RST_STREAM};
 use crate::{Config, config::DEFAULT_KEEP_ALIVE_TIMEOUT};
-use std::{collections::HashMap, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 use tokio::time::Instant;
 
 /// 64 kbit/s.
@@ -48,7 +48,7 @@ pub(super) struct Liveness {
     sent: Frames,
     received: Frames,
     /// The size of each request whose response has not begun, by stream.
-    unanswered_bytes: HashMap<u32, u64>,
+    unanswered_bytes: BTreeMap<u32, u64>,
     received_at: Instant,
     /// Set while a ping has no response.
     ping_deadline: Option<Instant>,
@@ -62,7 +62,7 @@ impl Liveness {
             pings,
             sent: Frames::after(CLIENT_PREFACE_BYTES),
             received: Frames::after(0),
-            unanswered_bytes: HashMap::new(),
+            unanswered_bytes: BTreeMap::new(),
             received_at: now,
             ping_deadline: None,
             write_deadline: None,

@@ -63,6 +63,8 @@ enum Phase {
 pub(crate) enum Offer {
     /// A connection and its generation.
     Ready(Channel, u64),
+    /// A connection that the caller does not need.
+    Spare,
     /// A dial is in progress.
     Dialing,
     /// Not dialled yet, or it is time to redial.
@@ -93,13 +95,16 @@ impl Slot {
         &self.endpoint
     }
 
-    pub(crate) fn offer(&self, now: Instant) -> Offer {
+    /// Every call asks every slot, so this clones the connection only if it `is_needed`, and reads the clock
+    /// only after a failure.
+    pub(crate) fn offer(&self, is_needed: bool) -> Offer {
         let state = self.lock();
         match &state.phase {
-            Phase::Ready(channel) => Offer::Ready(channel.clone(), state.generation),
+            Phase::Ready(channel) if is_needed => Offer::Ready(channel.clone(), state.generation),
+            Phase::Ready(_) => Offer::Spare,
             Phase::Dialing => Offer::Dialing,
             Phase::Idle => Offer::Dial,
-            Phase::Failed { retry_at } if *retry_at <= now => Offer::Dial,
+            Phase::Failed { retry_at } if *retry_at <= Instant::now() => Offer::Dial,
             Phase::Failed { retry_at } => Offer::Wait(*retry_at),
         }
     }
