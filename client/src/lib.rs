@@ -55,7 +55,7 @@ pub use oxetcd_concurrency as concurrency;
 pub use oxetcd_dns as dns;
 pub use shared::WatchUpdate;
 #[cfg(feature = "tls")]
-pub use transport::{FileTls, TlsError, TlsOptions};
+pub use transport::{FileTls, MemoryTls, TlsError, TlsOptions, TlsPem};
 pub use watch::{Watch, Watcher};
 
 /// What our other crates need of this one. It has no stable API.

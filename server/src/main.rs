@@ -45,15 +45,24 @@ impl ProgramError {
     }
 }
 
+/// Turns transparent huge pages off. With them, each thread's sparse heaps would take megabytes, and the
+/// process three times its memory.
+///
+/// This covers the whole process, so the library leaves it to the program. So would mimalloc's feature
+/// `no_thp`, in every program that uses both mimalloc and this crate.
+fn disable_huge_pages() {
+    #[cfg(target_os = "linux")]
+    let _ = rustix::thread::disable_transparent_huge_pages(true);
+    // Otherwise mimalloc would still return memory only in whole huge pages.
+    mimalloc::option_set_enabled(mimalloc::sys::mi_option_allow_thp, false);
+}
+
 fn main() -> ExitCode {
+    // Before the first allocation, which would get a huge page.
+    disable_huge_pages();
     if let Some(failure) = entry_point::exec_named_program() {
         return failure;
     }
-    // On a host with transparent huge pages set to `always`, each thread's sparse heaps would take megabytes,
-    // and the process three times its memory. The setting covers the whole process, so the library leaves it
-    // to the program.
-    #[cfg(target_os = "linux")]
-    let _ = rustix::thread::disable_transparent_huge_pages(true);
     #[cfg(feature = "rocksdb")]
     oxetcd_storage_rocksdb::configure_malloc();
     let args: Vec<String> = std::env::args_os().map(|arg| arg.to_string_lossy().into_owned()).collect();

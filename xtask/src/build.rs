@@ -14,6 +14,9 @@ pub(crate) const PREBUILT: &str = "OXETCD_CI_TESTS";
 pub(crate) const PROGRAMS: [&str; 6] =
     ["--locked", "-p", "oxetcd-server", "-p", "oxetcd-cli", "--features=strip-trace"];
 
+/// Adds the tests of the fuzz targets, which the quick tier does not compile.
+pub(crate) const FUZZ_TESTS: &str = "--features=oxetcd-fuzz/corpus";
+
 /// The server binary that was `given`, or else the one in the directory that `build` returns.
 pub(crate) fn server_or(given: &Option<PathBuf>, build: fn() -> Result<PathBuf>) -> Result<PathBuf> {
     match given {

@@ -15,7 +15,16 @@ pub(crate) fn fmt() -> Result<()> {
 }
 
 pub(crate) fn clippy() -> Result<()> {
-    let clippy = ["clippy", "--workspace", "--all-targets", "--keep-going", "--", "--deny", "warnings"];
+    let clippy = [
+        "clippy",
+        "--workspace",
+        build::FUZZ_TESTS,
+        "--all-targets",
+        "--keep-going",
+        "--",
+        "--deny",
+        "warnings",
+    ];
     command::run(&mut command::cargo(&clippy))
 }
 
@@ -65,7 +74,7 @@ pub(crate) fn script(name: &str) -> Result<()> {
 /// Applies clippy's suggestions, and formats.
 pub(crate) fn fix() -> Result<()> {
     let clippy = ["clippy", "--fix", "--allow-dirty", "--allow-staged", "--workspace", "--all-targets"];
-    command::run(&mut command::cargo(&clippy))?;
+    command::run(command::cargo(&clippy).arg(build::FUZZ_TESTS))?;
     command::run(&mut command::cargo(&["fmt", "--all"]))
 }
 
@@ -134,7 +143,7 @@ pub(crate) fn rocksdb() -> Result<()> {
 pub(crate) fn rocksdb_server() -> Result<()> {
     let Some(test) = test_with_rocksdb() else { return Ok(()) };
     build::debug()?;
-    command::run(&mut test(&["--bench", "rocksdb"]))?;
+    command::run(&mut test(&["--features=oxetcd-benches/rocksdb", "--bench", "rocksdb"]))?;
     Tests::Regular.run(test(&["--test", "server", "--", "container::"]).env("OXETCD_ENGINE", "rocksdb"))?;
     Tests::Regular.run(&mut test(&[
         "--test",

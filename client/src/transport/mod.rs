@@ -24,4 +24,4 @@ pub use endpoint::Endpoint;
 pub use error::{DialCause, DialFailure};
 pub(crate) use socket::ResetOnClose;
 #[cfg(feature = "tls")]
-pub use tls::{FileTls, TlsError, TlsOptions};
+pub use tls::{FileTls, MemoryTls, TlsError, TlsOptions, TlsPem};

@@ -1,14 +1,14 @@
-//! [`TlsConnector`] over certificates in files, which are read again when they change.
+//! The [`TlsConnector`]s of rustls, with certificates from files or from memory.
 
 use crate::{Connecting, Stream, TlsConnector, transport::Endpoint};
 use oxetcd_tls::{ClientTls, Protocol};
-pub use oxetcd_tls::{TlsError, TlsOptions};
+pub use oxetcd_tls::{TlsError, TlsOptions, TlsPem};
 use std::{
     io,
     sync::{Arc, OnceLock},
 };
 
-/// TLS by rustls.
+/// TLS with certificates from files, which are read again when they change.
 #[derive(Debug)]
 pub struct FileTls(ClientTls);
 
@@ -47,6 +47,26 @@ impl FileTls {
         }
         let tls = FileTls::new(TlsOptions::default())?;
         Ok(SYSTEM.get_or_init(|| tls))
+    }
+}
+
+/// TLS with certificates from memory. To change them, make a new client.
+#[derive(Debug)]
+pub struct MemoryTls(FileTls);
+
+impl MemoryTls {
+    /// Parses `pem`. `options` has the other settings, and may name files for the parts that `pem` lacks.
+    ///
+    /// # Errors
+    /// When a certificate or the key cannot be used, or only one of `cert` and `key` is given.
+    pub fn new(pem: TlsPem, options: TlsOptions) -> Result<MemoryTls, TlsError> {
+        Ok(MemoryTls(FileTls(ClientTls::with_pem(pem, options, Protocol::Grpc)?)))
+    }
+}
+
+impl TlsConnector for MemoryTls {
+    fn connect<'a>(&'a self, stream: Box<dyn Stream>, server_name: &'a str) -> Connecting<'a> {
+        self.0.connect(stream, server_name)
     }
 }
 

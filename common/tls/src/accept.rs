@@ -3,7 +3,9 @@
 use crate::{
     TlsError, TlsOptions,
     error::display_path,
-    load, messages,
+    load,
+    load::Source,
+    messages,
     reload::Reloading,
     rules::{Revocation, Rules},
     suites::{provider, versions},
@@ -64,7 +66,7 @@ impl ClientCertificate {
     /// # Errors
     /// When the file cannot be read or holds something else.
     pub fn read(path: &Path) -> Result<Self, TlsError> {
-        Ok(ClientCertificate::of(load::chain(path)?.0))
+        Ok(ClientCertificate::of(load::chain(Source::File(path))?.0))
     }
 
     fn of(certificate: Certificate) -> Self {
@@ -127,7 +129,7 @@ impl ServerTls {
     pub fn new(options: TlsOptions) -> Result<ServerTls, TlsError> {
         check(&options)?;
         if let (Some(cert), Some(key)) = (&options.client_cert_file, &options.client_key_file) {
-            load::pair(cert, key, &*provider(&options)?)?;
+            load::pair(Source::File(cert), Source::File(key), &*provider(&options)?)?;
         }
         let files = [&options.cert_file, &options.key_file, &options.trusted_ca_file];
         let files = files.into_iter().flatten().cloned().collect();
@@ -257,7 +259,7 @@ fn config(options: &TlsOptions, rules: Option<Arc<Rules>>) -> Result<ServerConfi
     let builder = builder.with_protocol_versions(&versions(options)).map_err(|error| settings(&error))?;
     let builder = if let Some(rules) = rules {
         let trusted = match &options.trusted_ca_file {
-            Some(path) => load::authorities(path)?,
+            Some(path) => load::authorities(Source::File(path))?,
             None => load::system_authorities(),
         };
         let validator = Validator::new(provider.clone(), Some(trusted), rules);
@@ -265,7 +267,8 @@ fn config(options: &TlsOptions, rules: Option<Arc<Rules>>) -> Result<ServerConfi
     } else {
         builder.with_no_client_auth()
     };
-    let mut config = builder.with_cert_resolver(Arc::new(load::pair(cert, key, &provider)?));
+    let mut config =
+        builder.with_cert_resolver(Arc::new(load::pair(Source::File(cert), Source::File(key), &provider)?));
     // h2 for gRPC, HTTP/1.1 for other clients.
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     // A resumed session skips verification, so it would admit a certificate that was revoked since.

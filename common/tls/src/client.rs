@@ -1,7 +1,9 @@
 //! The client side of TLS.
 
 use crate::{
-    Expiry, TlsError, TlsOptions, load, messages,
+    Expiry, TlsError, TlsOptions, TlsPem,
+    load::{self, Source},
+    messages,
     reload::Reloading,
     rules::Rules,
     suites::{provider, versions},
@@ -41,6 +43,14 @@ impl ClientTls {
     /// # Errors
     /// When a file or an option is invalid.
     pub fn new(options: TlsOptions, protocol: Protocol) -> Result<ClientTls, TlsError> {
+        ClientTls::with_pem(TlsPem::default(), options, protocol)
+    }
+
+    /// As [`ClientTls::new`], but each part of `pem` replaces the corresponding file of `options`.
+    ///
+    /// # Errors
+    /// When a part of `pem`, a file or an option is invalid.
+    pub fn with_pem(pem: TlsPem, options: TlsOptions, protocol: Protocol) -> Result<ClientTls, TlsError> {
         let server_name = options.server_name.clone().filter(|name| !name.is_empty());
         let own = match options.client_cert_file {
             Some(_) => [&options.client_cert_file, &options.client_key_file],
@@ -49,7 +59,8 @@ impl ClientTls {
         let files = own.into_iter().chain([&options.trusted_ca_file]);
         let files = files.flatten().cloned().collect();
         let rules = Arc::new(Rules::load(&options)?);
-        let config = Reloading::new(files, Box::new(move || config(&options, protocol, rules.clone())))?;
+        let config =
+            Reloading::new(files, Box::new(move || config(&pem, &options, protocol, rules.clone())))?;
         Ok(ClientTls { config, server_name, names: NameCheck::AltNames })
     }
 
@@ -57,11 +68,6 @@ impl ClientTls {
     #[must_use]
     pub fn with_name_check(self, names: NameCheck) -> ClientTls {
         ClientTls { names, ..self }
-    }
-
-    /// The current settings, for a library that opens its own connections. They are not reloaded.
-    pub fn rustls_config(&self) -> ClientConfig {
-        self.config.get().0.clone()
     }
 
     /// Performs the handshake with `server` (`host` or `host:port`), without a timeout. In TLS 1.3, a
@@ -76,7 +82,7 @@ impl ClientTls {
     {
         let host = self.server_name.as_deref().unwrap_or_else(|| host(server));
         let (mut config, validator) = (*self.config.get()).clone();
-        let verifier = ServerVerifier { validator, host: Some(host.to_owned()), names: self.names };
+        let verifier = ServerVerifier { validator, host: host.to_owned(), names: self.names };
         config.dangerous().set_certificate_verifier(Arc::new(verifier));
         // Used only for SNI. An IP address omits SNI, so it stands in for socket paths that are not DNS
         // names.
@@ -106,13 +112,14 @@ fn host(server: &str) -> &str {
 /// Builds the rustls configuration and the certificate validator. Each connection of a
 /// [`ClientTls`] makes its own verifier from the validator and its host.
 fn config(
+    pem: &TlsPem,
     options: &TlsOptions,
     protocol: Protocol,
     rules: Arc<Rules>,
 ) -> Result<(ClientConfig, Arc<Validator>), TlsError> {
     let provider = provider(options)?;
-    let trusted = match &options.trusted_ca_file {
-        Some(path) => load::authorities(path)?,
+    let trusted = match Source::of("TlsPem::trusted_ca", &pem.trusted_ca, &options.trusted_ca_file) {
+        Some(source) => load::authorities(source)?,
         None if options.insecure_skip_verify => Vec::new(),
         None => load::system_authorities(),
     };
@@ -122,18 +129,24 @@ fn config(
     let validator =
         Validator::new(provider.clone(), (!options.insecure_skip_verify).then_some(trusted), rules);
     let validator = Arc::new(validator);
-    let verifier = ServerVerifier { validator: validator.clone(), host: None, names: NameCheck::AltNames };
+    let verifier =
+        ServerVerifier { validator: validator.clone(), host: String::new(), names: NameCheck::AltNames };
     let builder = builder.dangerous().with_custom_certificate_verifier(Arc::new(verifier));
-    let own = match (&options.client_cert_file, &options.client_key_file) {
+    let (cert_file, key_file) = match (&options.client_cert_file, &options.client_key_file) {
         (None, None) => (&options.cert_file, &options.key_file),
         own => own,
     };
-    let mut config = match own {
+    let cert = Source::of("TlsPem::cert", &pem.cert, cert_file);
+    let key = Source::of("TlsPem::key", &pem.key, key_file);
+    let mut config = match (cert, key) {
         (Some(cert), Some(key)) => {
             builder.with_client_cert_resolver(Arc::new(load::pair(cert, key, &provider)?))
         }
         (None, None) => builder.with_no_client_auth(),
-        (cert, key) => return Err(TlsError::half_pair(cert, key)),
+        _ => {
+            let [cert, key] = [cert, key].map(|source| source.map(|source| source.name().to_owned()));
+            return Err(TlsError::half_pair(&cert, &key));
+        }
     };
     if protocol == Protocol::Grpc {
         config.alpn_protocols = vec![b"h2".to_vec()];

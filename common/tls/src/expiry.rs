@@ -25,7 +25,7 @@ impl Expiry {
     /// # Errors
     /// When the file cannot be read, has no certificate, or a malformed one.
     pub fn of_file(path: &Path) -> Result<Vec<Expiry>, TlsError> {
-        Ok(load::all(path)?.into_iter().map(Expiry::of).collect())
+        Ok(load::all(load::Source::File(path))?.into_iter().map(Expiry::of).collect())
     }
 
     pub(crate) fn of(certificate: Certificate) -> Expiry {

@@ -81,7 +81,7 @@ fn our_verdict(side: &str, host: &str, roots: &str, presented: &str) -> Result<S
         let verifier = ServerVerifier {
             names: crate::NameCheck::AltNames,
             validator: Arc::new(validator),
-            host: Some(String::from_utf8(decode(host)).expect("UTF-8")),
+            host: String::from_utf8(decode(host)).expect("UTF-8"),
         };
         let sni = ServerName::try_from("unused").expect("a name");
         verifier.verify_server_cert(leaf, rest, &sni, &[], NOW).map(drop)

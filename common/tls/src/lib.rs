@@ -50,7 +50,7 @@ pub use error::TlsError;
 pub use expiry::Expiry;
 pub use load::certificate_name;
 pub use messages::Rejection;
-pub use options::{TlsOptions, TlsVersion};
+pub use options::{TlsOptions, TlsPem, TlsVersion};
 pub use reload::{Reloads, reloads};
 pub use rules::Revocation;
 #[cfg(all(unix, feature = "generate"))]

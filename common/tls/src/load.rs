@@ -1,4 +1,4 @@
-//! Loads certificates, keys, CAs and revocation lists from files.
+//! Loads certificates, keys, CAs and revocation lists from files or from memory.
 
 use crate::{
     TlsError,
@@ -14,9 +14,45 @@ use rustls::{
 };
 use std::{
     collections::HashSet,
-    path::Path,
+    path::{Path, PathBuf},
     time::{SystemTime, UNIX_EPOCH},
 };
+
+/// Where PEM text comes from.
+#[derive(Clone, Copy)]
+pub(crate) enum Source<'a> {
+    File(&'a Path),
+    /// `name` stands in for a path in messages.
+    Memory {
+        name: &'static str,
+        text: &'a [u8],
+    },
+}
+
+impl<'a> Source<'a> {
+    /// The text in memory if there is any, or else the file.
+    pub(crate) fn of(
+        name: &'static str,
+        text: &'a Option<Vec<u8>>,
+        file: &'a Option<PathBuf>,
+    ) -> Option<Self> {
+        text.as_deref().map(|text| Source::Memory { name, text }).or(file.as_deref().map(Source::File))
+    }
+
+    pub(crate) fn name(self) -> &'a Path {
+        match self {
+            Source::File(path) => path,
+            Source::Memory { name, .. } => Path::new(name),
+        }
+    }
+
+    fn read(self) -> Result<Vec<u8>, TlsError> {
+        match self {
+            Source::File(path) => read(path),
+            Source::Memory { text, .. } => Ok(text.to_vec()),
+        }
+    }
+}
 
 fn read(path: &Path) -> Result<Vec<u8>, TlsError> {
     oxetcd_gotext::input::Limit::Certificates
@@ -63,14 +99,15 @@ fn parse(path: &Path, block: &Block) -> Result<Certificate, TlsError> {
 
 /// The leaf certificate and the whole chain to present. Only the leaf is parsed; the other side verifies the
 /// rest.
-pub(crate) fn chain(path: &Path) -> Result<(Certificate, Vec<CertificateDer<'static>>), TlsError> {
-    let blocks = certificates(path, &LABELS[..2])?;
-    Ok((parse(path, &blocks[0])?, blocks.into_iter().map(|block| block.der.into()).collect()))
+pub(crate) fn chain(source: Source<'_>) -> Result<(Certificate, Vec<CertificateDer<'static>>), TlsError> {
+    let blocks = certificates(source, &LABELS[..2])?;
+    Ok((parse(source.name(), &blocks[0])?, blocks.into_iter().map(|block| block.der.into()).collect()))
 }
 
 /// The certificate blocks of a file; an error if there is none.
-fn certificates(path: &Path, labels: &[&str]) -> Result<Vec<Block>, TlsError> {
-    let bytes = read(path)?;
+fn certificates(source: Source<'_>, labels: &[&str]) -> Result<Vec<Block>, TlsError> {
+    let path = source.name();
+    let bytes = source.read()?;
     let found = blocks(path, &bytes, labels)?;
     if !found.is_empty() {
         return Ok(found);
@@ -97,13 +134,18 @@ fn certificates(path: &Path, labels: &[&str]) -> Result<Vec<Block>, TlsError> {
 /// # Errors
 /// When the file cannot be read or holds something else.
 pub fn certificate_name(path: &Path) -> Result<Option<String>, TlsError> {
-    Ok(Some(chain(path)?.0.common_name).filter(|name| !name.is_empty()))
+    Ok(Some(chain(Source::File(path))?.0.common_name).filter(|name| !name.is_empty()))
 }
 
 /// Loads a certificate chain and the private key that matches its leaf.
-pub(crate) fn pair(cert: &Path, key: &Path, provider: &CryptoProvider) -> Result<SingleCertAndKey, TlsError> {
+pub(crate) fn pair(
+    cert: Source<'_>,
+    key: Source<'_>,
+    provider: &CryptoProvider,
+) -> Result<SingleCertAndKey, TlsError> {
     let (leaf, chain) = chain(cert)?;
-    let bytes = read(key)?;
+    let bytes = key.read()?;
+    let key = key.name();
     let keys =
         blocks(key, &bytes, &["PRIVATE KEY", "RSA PRIVATE KEY", "EC PRIVATE KEY", "ENCRYPTED PRIVATE KEY"])?;
     if keys.is_empty() {
@@ -140,13 +182,14 @@ pub(crate) fn pair(cert: &Path, key: &Path, provider: &CryptoProvider) -> Result
 }
 
 /// Parses every certificate of a file.
-pub(crate) fn all(path: &Path) -> Result<Vec<Certificate>, TlsError> {
-    certificates(path, &LABELS)?.iter().map(|block| parse(path, block)).collect()
+pub(crate) fn all(source: Source<'_>) -> Result<Vec<Certificate>, TlsError> {
+    certificates(source, &LABELS)?.iter().map(|block| parse(source.name(), block)).collect()
 }
 
 /// Loads CA certificates; an error if there is none, or one is malformed.
-pub(crate) fn authorities(path: &Path) -> Result<Vec<Certificate>, TlsError> {
-    let found = all(path)?;
+pub(crate) fn authorities(source: Source<'_>) -> Result<Vec<Certificate>, TlsError> {
+    let path = source.name();
+    let found = all(source)?;
     let now_s = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |now| now.as_secs() as i64);
     for authority in &found {
         let name = &authority.common_name;

@@ -1,6 +1,6 @@
 //! TLS options.
 
-use std::path::PathBuf;
+use std::{fmt, path::PathBuf};
 
 /// A TLS version. Older ones are not supported.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -57,5 +57,23 @@ impl TlsOptions {
     /// Whether clients must present a certificate.
     pub fn asks_callers(&self) -> bool {
         self.client_cert_auth || self.trusted_ca_file.is_some()
+    }
+}
+
+/// Certificates and a key in memory, as PEM text, for example from a secret manager.
+#[derive(Clone, Default)]
+pub struct TlsPem {
+    /// CA certificates used to verify servers.
+    pub trusted_ca: Option<Vec<u8>>,
+    /// The client's certificate, followed by its intermediates.
+    pub cert: Option<Vec<u8>>,
+    /// Its private key, which must not be encrypted.
+    pub key: Option<Vec<u8>>,
+}
+
+/// Shows none of the text, because a certificate's PEM often contains its key too.
+impl fmt::Debug for TlsPem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("TlsPem").finish_non_exhaustive()
     }
 }

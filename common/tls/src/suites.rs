@@ -3,7 +3,7 @@
 use crate::{TlsError, TlsOptions, TlsVersion, crypto};
 use rustls::{
     SupportedProtocolVersion,
-    crypto::{CryptoProvider, ring},
+    crypto::CryptoProvider,
     version::{TLS12, TLS13},
 };
 use std::sync::Arc;
@@ -30,7 +30,7 @@ const WEAK: &[&str] = &[
 
 /// Finds a rustls suite by its IANA name.
 fn named(name: &str) -> Option<rustls::SupportedCipherSuite> {
-    ring::ALL_CIPHER_SUITES.iter().copied().find(|suite| {
+    crypto::CIPHER_SUITES.iter().copied().find(|suite| {
         let own = format!("{:?}", suite.suite()).replace("TLS13_", "TLS_");
         own == name || own.strip_suffix("_SHA256") == Some(name) && name.ends_with("CHACHA20_POLY1305")
     })

@@ -195,9 +195,8 @@ impl ClientCertVerifier for ClientVerifier {
 #[derive(Debug)]
 pub(crate) struct ServerVerifier {
     pub(crate) validator: Arc<Validator>,
-    /// The name that was dialled. rustls' own type cannot hold every name that a certificate can, so
-    /// the name that rustls knows is used only without this one.
-    pub(crate) host: Option<String>,
+    /// The name that was dialled. rustls' own type cannot hold every name that a certificate can.
+    pub(crate) host: String,
     pub(crate) names: NameCheck,
 }
 
@@ -206,18 +205,11 @@ impl ServerCertVerifier for ServerVerifier {
         &self,
         end: &CertificateDer<'_>,
         chain: &[CertificateDer<'_>],
-        server: &ServerName<'_>,
+        _: &ServerName<'_>,
         _: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let host = self.host.as_deref().map_or_else(|| server.to_str(), Into::into);
-        self.validator.check(end, chain, Some((&host, self.names)), now).map_err(|error| {
-            match self.host {
-                Some(_) => error,
-                // Another library shows the error as it is, without decoding our message.
-                None => Error::General(messages::of(&std::io::Error::other(error))),
-            }
-        })?;
+        self.validator.check(end, chain, Some((&self.host, self.names)), now)?;
         Ok(ServerCertVerified::assertion())
     }
 

@@ -23,8 +23,8 @@ mod auth {
 
 mod client {
     use oxetcd_client::{
-        Client, Config, Credentials, Error, Etcd, Events, FileTls, KeepAlive, RangeStream, SnapshotStream,
-        Watch, Watcher,
+        Client, Config, Credentials, Error, Etcd, Events, FileTls, KeepAlive, MemoryTls, RangeStream,
+        SnapshotStream, Watch, Watcher,
         concurrency::{Election, Mutex},
         dns, leasing, mirror,
         naming::Follower,

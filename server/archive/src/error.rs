@@ -160,7 +160,7 @@ pub(crate) fn catch_panic<T>(work: impl FnOnce() -> T) -> Result<T, Error> {
     })
 }
 
-/// Formats `error` with its root cause. HTTP clients report "error sending request", and leave "connection
+/// Formats `error` with its root cause. HTTP clients report "client error (Connect)", and leave "connection
 /// refused" to their sources.
 pub(crate) fn with_root_cause(error: &(dyn std::error::Error + 'static)) -> String {
     let text = error.to_string();

@@ -1,8 +1,9 @@
 //! A browser, driven as a user would: by labels and visible text. Every step waits until it can be done.
 
-use crate::console::Outcome;
-use fantoccini::{Client, ClientBuilder, Locator, elements::Element};
-use hyper_util::client::legacy::connect::HttpConnector;
+use crate::console::{
+    Outcome,
+    webdriver::{Client, Element},
+};
 use oxetcd_testkit::{Process, SLOT_COUNT, poll, require_program};
 use rustix::process::{Pid, Signal, geteuid, kill_process_group};
 use serde_json::{Value, json};
@@ -87,19 +88,17 @@ impl Browser {
         });
         let wanted =
             json!({ "acceptInsecureCerts": true, "goog:chromeOptions": { "args": args, "prefs": prefs } });
-        let mut builder = ClientBuilder::new(HttpConnector::new());
-        builder.capabilities(serde_json::from_value(wanted)?);
         let client =
-            eventually(async || Ok(builder.connect(&format!("http://127.0.0.1:{port}")).await?)).await?;
+            eventually(async || Client::connect(format!("http://127.0.0.1:{port}"), &wanted).await).await?;
         Ok(Some(Browser { client, driver, dir, _turn: turn }))
     }
 
     pub(crate) async fn open(&self, url: &str, page: &str) -> Outcome {
-        Ok(self.client.goto(&format!("{url}/console/#{page}")).await?)
+        self.client.goto(&format!("{url}/console/#{page}")).await
     }
 
     pub(crate) async fn eval(&self, expression: &str) -> Outcome<Value> {
-        Ok(self.client.execute(&format!("return {expression}"), vec![]).await?)
+        self.client.execute(&format!("return {expression}"), vec![]).await
     }
 
     /// The visible text of all elements that match `css`, with white space collapsed.
@@ -133,10 +132,7 @@ impl Browser {
 
     async fn act(&self, xpath: &str, action: impl AsyncFn(Element) -> Outcome) -> Outcome {
         let reachable = format!("{xpath}{REACHABLE}[not(ancestor::*[@aria-busy])]");
-        self.step(xpath.to_owned(), async || {
-            action(self.client.find(Locator::XPath(&reachable)).await?).await
-        })
-        .await
+        self.step(xpath.to_owned(), async || action(self.client.find(&reachable).await?).await).await
     }
 
     /// Clicks the first button, link, option or row of the tree with this text.
@@ -144,14 +140,14 @@ impl Browser {
         let xpath = format!(
             "//*[self::button or self::a or self::option or self::summary or @role='treeitem'][.='{label}' or @title='{label}' or @aria-label='{label}']"
         );
-        self.act(&xpath, async |element| Ok(element.click().await?)).await
+        self.act(&xpath, async |element| element.click().await).await
     }
 
     /// Replaces the content of a field by typing.
     pub(crate) async fn fill(&self, label: &str, text: &str) -> Outcome {
         const SELECT_ALL: &str = "\u{e009}a\u{e000}";
         self.act(&format!("//*[@aria-label='{label}']"), async |field| {
-            Ok(field.send_keys(&format!("{SELECT_ALL}{text}")).await?)
+            field.send_keys(&format!("{SELECT_ALL}{text}")).await
         })
         .await
     }
@@ -161,7 +157,7 @@ impl Browser {
         let (_, path) = tempfile::NamedTempFile::new_in(self.dir.path())?.keep()?;
         std::fs::write(&path, content)?;
         self.act(&format!("//*[@aria-label='{label}']"), async |field| {
-            Ok(field.send_keys(&path.to_string_lossy()).await?)
+            field.send_keys(&path.to_string_lossy()).await
         })
         .await
     }
@@ -177,7 +173,7 @@ impl Browser {
     }
 
     pub(crate) async fn press(&self, keys: &str) -> Outcome {
-        Ok(self.client.active_element().await?.send_keys(keys).await?)
+        self.client.active_element().await?.send_keys(keys).await
     }
 
     /// Minimizes the window, which hides the tab.

@@ -1,7 +1,7 @@
 //! The console never spoils data: leases, binary values, line ends, and slips of the finger.
 
+use crate::console::webdriver::key;
 use crate::console::{Outcome, browser::Browser, member::Member};
-use fantoccini::key::Key;
 
 #[tokio::test]
 #[ignore = "full tier"]
@@ -56,7 +56,7 @@ async fn values_keep_the_bytes_that_were_not_edited() -> Outcome {
         (b"\xef\xbb\xbfa\n", "\\x41", b"\xef\xbb\xbfa\n\\x41"),
     ];
     let append =
-        async |text: &str| page.press(&format!("{}{}{}{text}", Key::Control, Key::End, Key::Null)).await;
+        async |text: &str| page.press(&format!("{}{}{}{text}", key::CONTROL, key::END, key::RELEASE)).await;
     for (at, (stored, typed, wanted)) in cases.into_iter().enumerate() {
         member.put(format!("k{at}"), stored).await?;
         page.open(&member.url, &format!("keys?key=k{at}")).await?;
@@ -86,13 +86,13 @@ async fn values_keep_the_bytes_that_were_not_edited() -> Outcome {
 async fn enter_and_escape_keep_dialog_open() -> Outcome {
     let Some(page) = Browser::start().await? else { return Ok(()) };
     let member = Member::start(&[]).await?;
-    let save = format!("{}{}{}", Key::Control, Key::Enter, Key::Null);
+    let save = format!("{}{}{}", key::CONTROL, key::ENTER, key::RELEASE);
     member.put("a", "{}").await?;
     page.open(&member.url, "keys?key=a").await?;
     page.click("Edit").await?;
     page.fill("Value", "{mine").await?;
     for _ in 0..3 {
-        page.press(&Key::Escape).await?;
+        page.press(key::ESCAPE).await?;
         page.sees("dialog[open]", "Discard your changes?").await?;
     }
     page.click("Keep editing").await?;
@@ -103,14 +103,14 @@ async fn enter_and_escape_keep_dialog_open() -> Outcome {
         page.eval("document.querySelector('textarea').focus()").await?;
         page.press(&save.repeat(3)).await?;
         page.eval("document.querySelector('dialog [type=number]').focus()").await?;
-        page.press(&Key::Enter).await?;
+        page.press(key::ENTER).await?;
         assert_eq!(page.text("dialog .primary").await?, question);
         assert_eq!(member.get("a").await?, Some("theirs".into()));
         page.click(question).await?;
     }
     page.sees(".value", "{mine").await?;
     page.click("Edit").await?;
-    page.fill("Value", &format!("dropped{}", Key::Escape)).await?;
+    page.fill("Value", &format!("dropped{}", key::ESCAPE)).await?;
     page.click("Discard").await?;
     page.sees_no("dialog", "Edit key").await?;
     assert_eq!(member.get("a").await?, Some("{mine".into()));
@@ -144,7 +144,7 @@ async fn delete_from_history_view_fails_if_key_changed() -> Outcome {
 async fn the_focus_stays_with_the_key_after_the_shortcut() -> Outcome {
     let Some(page) = Browser::start().await? else { return Ok(()) };
     let member = Member::start(&[]).await?;
-    let save = format!("{}{}{}", Key::Control, Key::Enter, Key::Null);
+    let save = format!("{}{}{}", key::CONTROL, key::ENTER, key::RELEASE);
     member.put("a", "1").await?;
     page.open(&member.url, "keys?key=a").await?;
     page.click("Edit").await?;
@@ -162,7 +162,7 @@ async fn the_focus_stays_with_the_key_after_the_shortcut() -> Outcome {
 async fn dialogs_open_once_and_recover_from_a_refusal() -> Outcome {
     let Some(page) = Browser::start().await? else { return Ok(()) };
     let member = Member::start(&[]).await?;
-    let save = format!("{}{}{}", Key::Control, Key::Enter, Key::Null);
+    let save = format!("{}{}{}", key::CONTROL, key::ENTER, key::RELEASE);
     member.put("taken", "theirs").await?;
     page.open(&member.url, "keys").await?;
     page.click("New key").await?;

@@ -1,5 +1,6 @@
 //! Browsing, editing, history and live changes.
 
+use crate::console::webdriver::key;
 use crate::{
     console::{
         Outcome,
@@ -9,7 +10,6 @@ use crate::{
     support::{Server, http},
 };
 use etcd_client::{Txn, TxnOp};
-use fantoccini::key::Key;
 
 #[tokio::test]
 #[ignore = "full tier"]
@@ -21,9 +21,9 @@ async fn keys_are_walked_formatted_and_searched() -> Outcome {
     assert_eq!(http(member.server.endpoint(), "PUT", "/v2/keys/old/a%3Fb?value=legacy", "").status, 201);
     page.open(&member.url, "keys").await?;
     page.sees(".tree", "/app/ 1 cache:user v2 keys").await?;
-    page.press(&format!("/{}{}{}", Key::Down, Key::Down, Key::Right)).await?;
+    page.press(&format!("/{}{}{}", key::DOWN, key::DOWN, key::RIGHT)).await?;
     page.sees(".tree", "config").await?;
-    page.press(&format!("{}{}", Key::Down, Key::Enter)).await?;
+    page.press(&format!("{}{}", key::DOWN, key::ENTER)).await?;
     page.sees(".value", r#"{ "id": 18446744073709551615, "to": ["#).await?;
     page.sees("dl", "Size 56 B Version 1 Created rev 2 Modified rev 2 Lease none").await?;
     page.click("YAML").await?;

@@ -20,5 +20,6 @@ mod samples;
 mod scale;
 mod serving;
 mod sessions;
+mod webdriver;
 
 type Outcome<T = ()> = Result<T, Box<dyn std::error::Error>>;

@@ -59,6 +59,7 @@ macro_rules! tests {
             use super::*;
 
             #[test]
+            #[ignore = "full tier"]
             fn valid_seeds_are_accepted() {
                 for (name, input) in corpus(stringify!($target), "valid-") {
                     assert!(targets::$target::run(&input), "{name} was refused");
@@ -97,6 +98,7 @@ tests! {
 }
 
 #[test]
+#[ignore = "full tier"]
 #[should_panic(expected = "bytes of memory")]
 fn exceeding_a_memory_bound_fails() {
     oxetcd_fuzz::MemoryBound { factor: 2, constant_kib: 1 }.check(&[0; 1024], |input| input.repeat(4));

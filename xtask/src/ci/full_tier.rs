@@ -1,6 +1,6 @@
 //! Divides the full tier of tests between the checks of each change and those of a release.
 
-use crate::command;
+use crate::{build, command};
 use anyhow::{Result, ensure};
 use std::process::{Command, Stdio};
 
@@ -41,8 +41,17 @@ impl Part {
 
     /// The command that runs this part.
     pub(super) fn command(self) -> Result<Command> {
-        let full_tier =
-            || command::cargo(&["test", "--workspace", "--tests", "--no-fail-fast", "--", "--ignored"]);
+        let full_tier = || {
+            command::cargo(&[
+                "test",
+                "--workspace",
+                build::FUZZ_TESTS,
+                "--tests",
+                "--no-fail-fast",
+                "--",
+                "--ignored",
+            ])
+        };
         let list = command::output_of(full_tier().arg("--list").stderr(Stdio::null()))?;
         let tests: Vec<_> = list.lines().filter_map(|line| line.strip_suffix(": test")).collect();
         for module in SLOW_MODULES {

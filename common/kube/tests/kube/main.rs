@@ -16,7 +16,7 @@ fn object(value: &[u8]) -> Object {
 
 fn fields(object: &Object) -> Value {
     let yaml = object.to_yaml();
-    serde_yaml_ng::from_str(&yaml).unwrap_or_else(|error| panic!("{error} in\n{yaml}"))
+    yaml_serde::from_str(&yaml).unwrap_or_else(|error| panic!("{error} in\n{yaml}"))
 }
 
 /// A length-delimited protobuf field.

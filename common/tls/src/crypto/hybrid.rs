@@ -1,12 +1,11 @@
 //! The post-quantum key exchange X25519MLKEM768, which Go prefers. Key shares and the secret are ML-KEM's,
 //! followed by X25519's.
 
+use super::{Random, key_exchange::X25519};
 use ml_kem::{Decapsulate, DecapsulationKey, EncapsulationKey, KeyExport, MlKem768};
 use rustls::{
     Error, NamedGroup, PeerMisbehaved, ProtocolVersion,
-    crypto::{
-        ActiveKeyExchange, CompletedKeyExchange, SharedSecret, SupportedKxGroup, ring::kx_group::X25519,
-    },
+    crypto::{ActiveKeyExchange, CompletedKeyExchange, SecureRandom as _, SharedSecret, SupportedKxGroup},
 };
 
 const X25519_BYTES: usize = 32;
@@ -81,7 +80,7 @@ impl ActiveKeyExchange for Offer {
 
 fn random<const N: usize>() -> Result<[u8; N], Error> {
     let mut bytes = [0; N];
-    super::ring_provider().secure_random.fill(&mut bytes)?;
+    Random.fill(&mut bytes)?;
     Ok(bytes)
 }
 

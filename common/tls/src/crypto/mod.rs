@@ -1,16 +1,30 @@
 //! The crypto provider of rustls: ring where possible, and RustCrypto for the other algorithms that Go
 //! accepts.
+//!
+//! rustls has a provider for ring too, behind its feature `ring`. But Cargo unites the features of all users
+//! of a crate, and with the features of two providers, rustls no longer picks a default: an application's own
+//! `ClientConfig::builder()` would panic as soon as it depends on us. So these modules connect rustls to ring
+//! themselves. They contain no cryptography of their own. The tests exchange data with rustls's provider.
 
+mod cipher_suites;
+mod digests;
 mod ecdsa;
+mod ed25519;
 mod hybrid;
+mod key_exchange;
 mod p521;
+mod records;
 mod rsa;
 
+pub(crate) use cipher_suites::CIPHER_SUITES;
 pub use hybrid::X25519MlKem768;
 
+use ::p521::elliptic_curve::zeroize::Zeroizing;
+use key_exchange::{SECP256R1, SECP384R1, X25519};
+use ring::rand::{SecureRandom as _, SystemRandom};
 use rustls::{
     Error, SignatureScheme,
-    crypto::{CryptoProvider, KeyProvider, WebPkiSupportedAlgorithms, ring},
+    crypto::{CryptoProvider, GetRandomFailed, KeyProvider, SecureRandom, WebPkiSupportedAlgorithms},
     pki_types::{PrivateKeyDer, SignatureVerificationAlgorithm},
     sign::SigningKey,
 };
@@ -25,38 +39,44 @@ pub(crate) const SIGNATURE_RULE: &str =
 
 type Algorithm = &'static dyn SignatureVerificationAlgorithm;
 
-/// The algorithms of each signature scheme. TLS 1.3 uses only the first; in TLS 1.2 a scheme does not fix the
-/// curve.
-static SCHEMES: LazyLock<Vec<(SignatureScheme, Vec<Algorithm>)>> = LazyLock::new(|| {
-    let of_ring = ring_provider().signature_verification_algorithms.mapping;
-    let extended = |scheme, of_ring: &[Algorithm]| match rsa::verifier(scheme) {
-        Some(rsa) => (scheme, vec![rsa]),
-        None => (scheme, of_ring.iter().copied().chain(ecdsa::verifiers(scheme)).collect()),
-    };
-    let schemes = of_ring.iter().map(|(scheme, algorithms)| extended(*scheme, algorithms));
-    schemes.chain([extended(p521::SCHEME, &[])]).collect()
-});
-
-static MAPPING: LazyLock<Vec<(SignatureScheme, &[Algorithm])>> =
-    LazyLock::new(|| SCHEMES.iter().map(|(scheme, algorithms)| (*scheme, &algorithms[..])).collect());
+/// The algorithms of each signature scheme, in the order in which we offer the schemes. TLS 1.3 uses only the
+/// first algorithm; in TLS 1.2 a scheme does not fix the curve.
+static SCHEMES: &[(SignatureScheme, &[Algorithm])] = &[
+    (SignatureScheme::ECDSA_NISTP384_SHA384, ecdsa::WITH_SHA384),
+    (SignatureScheme::ECDSA_NISTP256_SHA256, ecdsa::WITH_SHA256),
+    (SignatureScheme::ED25519, &[&ed25519::Verifier]),
+    (SignatureScheme::RSA_PSS_SHA512, &[&rsa::PSS_SHA512]),
+    (SignatureScheme::RSA_PSS_SHA384, &[&rsa::PSS_SHA384]),
+    (SignatureScheme::RSA_PSS_SHA256, &[&rsa::PSS_SHA256]),
+    (SignatureScheme::RSA_PKCS1_SHA512, &[&rsa::PKCS1_SHA512]),
+    (SignatureScheme::RSA_PKCS1_SHA384, &[&rsa::PKCS1_SHA384]),
+    (SignatureScheme::RSA_PKCS1_SHA256, &[&rsa::PKCS1_SHA256]),
+    (SignatureScheme::ECDSA_NISTP521_SHA512, ecdsa::WITH_SHA512),
+];
 
 /// The algorithms for certificate signatures: the same as for handshakes.
 static ALL: LazyLock<Vec<Algorithm>> =
-    LazyLock::new(|| SCHEMES.iter().flat_map(|(_, algorithms)| algorithms).copied().collect());
-
-#[expect(deprecated, reason = "it lacks a post-quantum key exchange, which `provider` adds")]
-fn ring_provider() -> CryptoProvider {
-    ring::default_provider()
-}
+    LazyLock::new(|| SCHEMES.iter().flat_map(|(_, algorithms)| *algorithms).copied().collect());
 
 pub(crate) fn provider() -> CryptoProvider {
-    let mut provider = ring_provider();
-    provider.signature_verification_algorithms = WebPkiSupportedAlgorithms { all: &ALL, mapping: &MAPPING };
-    provider.key_provider = &Keys;
-    // The order in which etcd offers them. As a server, rustls ranks them itself.
-    use ring::kx_group::{SECP256R1, SECP384R1, X25519};
-    provider.kx_groups = vec![&X25519MlKem768, X25519, SECP256R1, SECP384R1, &p521::KeyExchange];
-    provider
+    CryptoProvider {
+        cipher_suites: CIPHER_SUITES.to_vec(),
+        // The order in which etcd offers them. As a server, rustls ranks them itself.
+        kx_groups: vec![&X25519MlKem768, &X25519, &SECP256R1, &SECP384R1, &p521::KeyExchange],
+        signature_verification_algorithms: WebPkiSupportedAlgorithms { all: &ALL, mapping: SCHEMES },
+        secure_random: &Random,
+        key_provider: &Keys,
+    }
+}
+
+/// The operating system's random number generator.
+#[derive(Debug)]
+struct Random;
+
+impl SecureRandom for Random {
+    fn fill(&self, bytes: &mut [u8]) -> Result<(), GetRandomFailed> {
+        SystemRandom::new().fill(bytes).map_err(|_| GetRandomFailed)
+    }
 }
 
 #[derive(Debug)]
@@ -64,8 +84,13 @@ struct Keys;
 
 impl KeyProvider for Keys {
     fn load_private_key(&self, key: PrivateKeyDer<'static>) -> Result<Arc<dyn SigningKey>, Error> {
-        ring::sign::any_supported_type(&key)
-            .or_else(|error| ring::sign::any_ecdsa_type(&ecdsa::with_public_key(&key).ok_or(error)?))
-            .or_else(|error| p521::load(&key).or_else(|| rsa::load(&key)).ok_or(error))
+        let key = Zeroizing::new(key);
+        let loaders = [rsa::load, ecdsa::load, ed25519::load, p521::load];
+        loaders.iter().find_map(|load| load(&key)).ok_or_else(|| Error::General(KEY_RULE.to_owned()))
     }
+}
+
+/// The error for a key that fails to sign.
+fn signing_failed(error: impl std::fmt::Display) -> Error {
+    Error::General(format!("signing failed: {error}"))
 }

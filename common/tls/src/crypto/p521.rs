@@ -3,6 +3,7 @@
 //! etcd makes such keys for `--auto-tls` and `--peer-auto-tls`. In TLS 1.2 a certificate's curve must be
 //! offered for the key exchange as well.
 
+use super::signing_failed;
 use p521::{
     PublicKey, SecretKey,
     ecdh::EphemeralSecret,
@@ -18,7 +19,7 @@ use rustls::{
 };
 use std::sync::Arc;
 
-pub(super) const SCHEME: SignatureScheme = SignatureScheme::ECDSA_NISTP521_SHA512;
+const SCHEME: SignatureScheme = SignatureScheme::ECDSA_NISTP521_SHA512;
 
 #[derive(Debug)]
 pub(super) struct KeyExchange;
@@ -84,8 +85,7 @@ impl TlsKey for Key {
 
 impl Signer for Key {
     fn sign(&self, message: &[u8]) -> Result<Vec<u8>, Error> {
-        let signature: Signature =
-            self.0.try_sign(message).map_err(|error| Error::General(error.to_string()))?;
+        let signature: Signature = self.0.try_sign(message).map_err(signing_failed)?;
         Ok(signature.to_der().as_bytes().to_vec())
     }
 
@@ -161,7 +161,7 @@ mod tests {
         let key = SigningKey::from(&SecretKey::from_sec1_pem(&pem).expect("a key"));
         let public = key.verifying_key().to_sec1_point(false);
         let mut signature = Key(key.clone()).sign(b"word").expect("signed");
-        let verifier = crate::crypto::ecdsa::verifiers(SCHEME)[0];
+        let verifier = crate::crypto::ecdsa::WITH_SHA512[0];
         let verify = |message: &[u8], signature: &[u8]| {
             verifier.verify_signature(public.as_bytes(), message, signature)
         };

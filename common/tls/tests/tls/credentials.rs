@@ -1,7 +1,7 @@
 //! Each check of the other side's certificate and key, in both directions and both versions of TLS.
 #![expect(deprecated, reason = "the other side is plain rustls, without our key exchange")]
 
-use oxetcd_tls::{ClientTls, Identity, Protocol, ServerTls, TlsOptions, TlsVersion};
+use oxetcd_tls::{ClientTls, Identity, Protocol, ServerTls, TlsOptions, TlsPem, TlsVersion};
 use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, DnType, ExtendedKeyUsagePurpose, IsCa, KeyPair,
     KeyUsagePurpose, date_time_ymd,
@@ -243,4 +243,41 @@ async fn the_name_of_a_peer_must_resolve_to_its_address() {
     let server = TlsOptions { check_caller_address: true, ..chain.options.clone() };
     assert!(handshake(&server, &chain.options, Ipv4Addr::LOCALHOST).await.is_some());
     assert!(handshake(&server, &chain.options, Ipv4Addr::new(192, 0, 2, 1)).await.is_none());
+}
+
+#[tokio::test]
+async fn a_client_takes_its_certificates_from_memory() {
+    let chain = Chain::new();
+    let read = |path: &Option<PathBuf>| Some(fs::read(path.as_ref().unwrap()).unwrap());
+    let pem = TlsPem {
+        trusted_ca: read(&chain.options.trusted_ca_file),
+        cert: read(&chain.options.cert_file),
+        key: read(&chain.options.key_file),
+    };
+    let load = |pem| ClientTls::with_pem(pem, TlsOptions::default(), Protocol::Grpc);
+    let server = ServerTls::new(TlsOptions { client_cert_auth: true, ..chain.options.clone() }).unwrap();
+    let user = async |pem| {
+        let client = load(pem).unwrap();
+        let (near, far) = duplex(BUFFER_BYTES);
+        let (accepted, _) = tokio::join!(server.accept(far, None), client.connect(near, HOST));
+        accepted.ok()?.identity.common_name
+    };
+    assert_eq!(user(pem.clone()).await.as_deref(), Some("alice"));
+
+    let other = Chain::new();
+    assert_eq!(user(TlsPem { trusted_ca: read(&other.options.trusted_ca_file), ..pem.clone() }).await, None);
+    for (pem, cause) in [
+        (
+            TlsPem { key: read(&other.options.key_file), ..pem.clone() },
+            "TlsPem::key: tls: private key does not",
+        ),
+        (TlsPem { key: None, ..pem.clone() }, "must both be present[key: , cert: TlsPem::cert]"),
+        (
+            TlsPem { trusted_ca: Some(Vec::new()), ..pem.clone() },
+            "TlsPem::trusted_ca: tls: failed to find any PEM",
+        ),
+    ] {
+        let error = load(pem).unwrap_err().to_string();
+        assert!(error.contains(cause), "{error}");
+    }
 }

@@ -3,17 +3,15 @@
 //! `object_store`'s own would refuse a self-signed certificate even from the trusted file, give up a slow DNS
 //! look-up, and end every request after 30 s.
 
+use super::{dialer::Dialer, requests::Requests};
+use hyper_util::client::proxy::matcher::Matcher;
 use jiff::{Span, civil::Date};
 use object_store::{
     ClientConfigKey, ClientOptions,
     client::{HttpClient, HttpConnector},
 };
 use oxetcd_tls::{ClientTls, Protocol, TlsOptions};
-use reqwest::{
-    NoProxy, Proxy,
-    dns::{Addrs, Name, Resolve, Resolving},
-};
-use std::{error::Error, net::SocketAddr, path::PathBuf, time::Duration};
+use std::{error::Error, path::PathBuf, sync::Arc, time::Duration};
 
 /// Builds HTTP clients that verify certificates as members do.
 #[derive(Clone, Debug)]
@@ -24,7 +22,7 @@ pub(super) struct Connector {
 }
 
 impl Connector {
-    fn client(&self, options: &ClientOptions) -> Result<reqwest::Client, Box<dyn Error + Send + Sync>> {
+    fn client(&self, options: &ClientOptions) -> Result<Requests, Box<dyn Error + Send + Sync>> {
         let option = |key| options.get_config_value(&key);
         let is_on = |key| {
             option(key).is_some_and(|value| ["1", "true", "on", "yes", "y"].contains(&&*value.to_lowercase()))
@@ -47,23 +45,19 @@ impl Connector {
             );
         }
         let tls = ClientTls::new(tls, Protocol::Http1).map_err(|error| format!("AWS_CA_BUNDLE: {error}"))?;
-        let mut builder = reqwest::Client::builder()
-            .tls_backend_preconfigured(tls.rustls_config())
-            .https_only(!is_on(ClientConfigKey::AllowHttp))
-            .user_agent(concat!("oxetcd/", env!("CARGO_PKG_VERSION")))
-            .dns_resolver(CachedResolver);
-        if let Some(timeout) = time(ClientConfigKey::ConnectTimeout)? {
-            builder = builder.connect_timeout(timeout);
-        }
-        if let Some(timeout) = time(ClientConfigKey::ReadTimeout)?.or(self.read_timeout) {
-            builder = builder.read_timeout(timeout);
-        }
-        if let Some(url) = option(ClientConfigKey::ProxyUrl) {
-            let excluded =
-                option(ClientConfigKey::ProxyExcludes).and_then(|list| NoProxy::from_string(&list));
-            builder = builder.proxy(Proxy::all(url)?.no_proxy(excluded));
-        }
-        Ok(builder.build()?)
+        let proxies = match option(ClientConfigKey::ProxyUrl) {
+            Some(url) => {
+                let excluded = option(ClientConfigKey::ProxyExcludes).unwrap_or_default();
+                // The URL may hold a password, so the error does not repeat it.
+                let proxies = Matcher::builder().all(url).no(excluded).build_strict();
+                proxies.map_err(|_| "the proxy's URL is invalid; expected http://HOST:PORT")?
+            }
+            None => Matcher::from_env(),
+        };
+        let timeout = time(ClientConfigKey::ConnectTimeout)?;
+        let dialer = Dialer { tls: Arc::new(tls), proxies: Arc::new(proxies), timeout };
+        let read_timeout = time(ClientConfigKey::ReadTimeout)?.or(self.read_timeout);
+        Ok(Requests::new(dialer, is_on(ClientConfigKey::AllowHttp), read_timeout))
     }
 }
 
@@ -94,16 +88,6 @@ fn parse_duration(text: &str) -> Option<Duration> {
         if rest.is_empty() {
             return Some(sum);
         }
-    }
-}
-
-/// Look-ups that continue past the connect timeout, so that a later attempt finds their result.
-struct CachedResolver;
-
-impl Resolve for CachedResolver {
-    fn resolve(&self, name: Name) -> Resolving {
-        let lookup = oxetcd_dns::resolve(name.as_str());
-        Box::pin(async { Ok(Box::new(lookup.await?.into_iter().map(|ip| SocketAddr::new(ip, 0))) as Addrs) })
     }
 }
 

@@ -6,9 +6,13 @@
 mod abandoned;
 #[cfg(feature = "object-stores")]
 mod connector;
+#[cfg(feature = "object-stores")]
+mod dialer;
 mod objects;
 #[cfg(feature = "object-stores")]
 mod remote;
+#[cfg(feature = "object-stores")]
+mod requests;
 mod retry;
 #[cfg(feature = "object-stores")]
 mod s3;

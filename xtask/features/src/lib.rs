@@ -1,0 +1,1 @@
+//! This crate has no code. Its manifest lets `cargo run` and `cargo test --workspace` share one build.
