@@ -17,6 +17,7 @@ mod long_tests;
 mod manual;
 mod mixed;
 mod official;
+mod outside;
 mod paced;
 mod packages;
 mod parallel;

@@ -9,7 +9,8 @@ mod full_tier;
 mod runner;
 
 use crate::{
-    build, checks, command, compat, differential, judge, long_tests, manual, mixed, official, packages, tidy,
+    build, checks, command, compat, differential, judge, long_tests, manual, mixed, official, outside,
+    packages, tidy,
 };
 use anyhow::{Result, ensure};
 use clap::{Args, ValueEnum, builder::PossibleValuesParser};
@@ -90,7 +91,7 @@ const FOREGROUND: [&[Step]; 2] = [
 
 /// The further steps of a release, which would slow each change down. They run one after another. Those from
 /// `rocksdb-server` on replace the debug binaries, which the earlier ones start.
-const RELEASE: [Step; 16] = [
+const RELEASE: [Step; 17] = [
     normal("slow-tests", || command::run(&mut Part::Release.command()?)),
     normal("contend", || checks::contend(false, 60)),
     normal("life", long_tests::Life::run_briefly),
@@ -106,6 +107,7 @@ const RELEASE: [Step; 16] = [
     normal("platforms", || checks::script("platforms")),
     normal("benches", checks::benches),
     normal("packages", packages::run),
+    normal("outside", outside::run),
     normal("simulation", checks::simulation),
 ];
 

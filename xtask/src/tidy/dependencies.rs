@@ -72,7 +72,7 @@ mod tests {
 
     fn one(folder: &str, ours: &[&str], others: &[&str]) -> Crate {
         let owned = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
-        Crate { folder: folder.to_owned(), ours: owned(ours), others: owned(others), untested: Vec::new() }
+        Crate { folder: folder.to_owned(), ours: owned(ours), others: owned(others), ..Crate::default() }
     }
 
     #[test]

@@ -6,14 +6,18 @@ use serde_json::Value;
 use std::{fs, path::Path};
 
 /// A crate of the workspace.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Crate {
+    pub(crate) name: String,
+    pub(crate) is_published: bool,
     /// Its directory, relative to the root.
     pub(crate) folder: String,
     /// Directories of the workspace's crates that it uses, tests included.
     pub(crate) ours: Vec<String>,
     /// Third-party dependencies, without dev-dependencies.
     pub(crate) others: Vec<String>,
+    /// Third-party dependencies of any kind whose version requirement excludes compatible releases.
+    pub(crate) pinned: Vec<String>,
     /// Root files of its libraries and programs that have `test = false`.
     pub(crate) untested: Vec<String>,
 }
@@ -29,7 +33,11 @@ pub(crate) fn read(root: &Path) -> Result<Vec<Crate>> {
         let manifest = text(&package["manifest_path"]);
         let mut ours = Vec::new();
         let mut others = Vec::new();
+        let mut pinned = Vec::new();
         for dependency in list(&package["dependencies"]) {
+            if dependency["path"].is_null() && is_pin(&text(&dependency["req"])) {
+                pinned.push(text(&dependency["name"]));
+            }
             match dependency["path"].as_str() {
                 Some(path) => ours.extend(folder(Path::new(path))),
                 None if dependency["kind"] != "dev" => others.push(text(&dependency["name"])),
@@ -43,7 +51,15 @@ pub(crate) fn read(root: &Path) -> Result<Vec<Crate>> {
             })
             .filter_map(|target| folder(Path::new(target["src_path"].as_str()?)))
             .collect();
-        Some(Crate { folder: folder(Path::new(&manifest).parent()?)?, ours, others, untested })
+        Some(Crate {
+            name: text(&package["name"]),
+            is_published: package["publish"].is_null(),
+            folder: folder(Path::new(&manifest).parent()?)?,
+            ours,
+            others,
+            pinned,
+            untested,
+        })
     };
     Ok(list(&metadata["packages"]).iter().filter_map(read_crate).collect())
 }
@@ -60,11 +76,19 @@ pub(crate) fn check(root: &Path, crates: &[Crate]) -> Result<Vec<String>> {
         if lacks_protoc(&manifest) {
             violations.push(format!("{path}: uses etcd-client, whose build needs protoc-bin-vendored too"));
         }
+        for name in &one.pinned {
+            violations.push(format!("{path}: pins {name}, which keeps users from its later releases"));
+        }
         if !manifest.contains("[lints") {
             violations.push(format!("{path}: has no [lints]: inherit the workspace's, or say why not"));
         }
     }
     Ok(violations)
+}
+
+/// Whether a version requirement, as Cargo reports it, is anything but "this release or a compatible one".
+fn is_pin(requirement: &str) -> bool {
+    !requirement.starts_with('^') || requirement.contains(',')
 }
 
 /// Whether a crate uses `etcd-client` without the crate in which `.cargo/protoc` finds a compiler for it.
@@ -115,6 +139,12 @@ mod tests {
         assert!(lacks_protoc("etcd-client.workspace = true\n"));
         assert!(!lacks_protoc("etcd-client = '1'\nprotoc-bin-vendored = '3'\n"));
         assert!(!lacks_protoc("oxetcd-client.workspace = true\n"));
+    }
+
+    #[test]
+    fn every_upper_bound_is_a_pin() {
+        assert!(["=0.1.21", "~1.2", "<2", ">=1, <1.5", "^1, <1.5", "1.2.*"].into_iter().all(is_pin));
+        assert!(!is_pin("^0.14.9"));
     }
 
     #[test]

@@ -5,6 +5,7 @@
 
 mod cycles;
 mod dependencies;
+mod features;
 mod forbidden;
 mod manifests;
 mod outline;
@@ -35,6 +36,7 @@ fn check(root: &Path) -> Result<Vec<String>> {
     Ok([
         dependencies::check(&crates, &tables::allowed(&document)?, &tables::restricted(&document)?),
         manifests::check(root, &crates)?,
+        features::check(&crates, &tables::intrusive(&document)?)?,
         forbidden::check(&sources, &tables::cores(&document)?),
         cycles::check(&folders, &sources),
         unit_tests::check(crates.iter().flat_map(|one| &one.untested), &sources),

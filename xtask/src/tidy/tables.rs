@@ -20,6 +20,11 @@ pub(super) fn restricted(document: &str) -> Result<Table> {
     read(document, "fences")
 }
 
+/// For each third-party crate, the features that change its behaviour for its other users.
+pub(super) fn intrusive(document: &str) -> Result<Table> {
+    read(document, "features")
+}
+
 /// For each core's directory, the files that are exempt from the rule against I/O.
 pub(super) fn cores(document: &str) -> Result<Table> {
     read(document, "cores")
