@@ -33,7 +33,7 @@ pub(crate) struct Event {
 /// Connects to `url` eagerly.
 pub(crate) async fn connect(url: &str) -> Result<Channel, Status> {
     if let Some(address) = url.strip_prefix("https://") {
-        return super::tls::connect(address).await;
+        return super::tls::connect_as_root(address).await;
     }
     let endpoint = Endpoint::from_shared(url.to_owned()).expect("a URL").connect_timeout(CONNECT_LIMIT);
     endpoint.connect().await.map_err(|error| Status::unavailable(error.to_string()))

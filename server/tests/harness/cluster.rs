@@ -130,7 +130,12 @@ impl Cluster {
 
     /// A new cluster whose members are not launched yet.
     pub(crate) async fn planned(size: usize) -> Cluster {
-        Cluster::plan(1, &program(), &vec![&[][..]; size]).await
+        Cluster::planned_with(&program(), size).await
+    }
+
+    /// [`Cluster::planned`] for some program.
+    pub(crate) async fn planned_with(program: &Path, size: usize) -> Cluster {
+        Cluster::plan(1, program, &vec![&[][..]; size]).await
     }
 
     async fn start_in_slots(slots: u32, program: &Path, flags_of_members: &[&[&str]]) -> Cluster {
@@ -179,7 +184,7 @@ impl Cluster {
     }
 
     /// A member that is not started yet.
-    pub(super) async fn prepare(&mut self, program: &Path) -> Index {
+    pub(crate) async fn prepare(&mut self, program: &Path) -> Index {
         let index = self.next_index;
         self.next_index += 1;
         let mut member = Member::new(index, self.dir.path(), program, &self.network).await;
@@ -202,7 +207,7 @@ impl Cluster {
     /// The same, with this pause between the calls of each client.
     pub(crate) fn paced_load(&self, think: Duration) -> Load {
         let endpoints: Endpoints = self.endpoints.subscribe();
-        Load::start(&endpoints, think)
+        Load::start(&endpoints, think, "register")
     }
 
     /// Publishes the members' client URLs to the load.

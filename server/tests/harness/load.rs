@@ -101,7 +101,8 @@ pub(crate) struct Load {
 }
 
 impl Load {
-    pub(crate) fn start(endpoints: &Endpoints, think: Duration) -> Load {
+    /// Starts clients whose keys are below `prefix`, where no key may exist yet.
+    pub(crate) fn start(endpoints: &Endpoints, think: Duration, prefix: &str) -> Load {
         let seen = Arc::new(Seen::default());
         let (count, answered) = watch::channel(0);
         let count = Arc::new(count);
@@ -114,6 +115,7 @@ impl Load {
                 rng: Rng::with_seed(number as u64),
                 known: HashMap::new(),
                 think,
+                prefix: prefix.to_owned(),
             };
             clients.spawn(worker.work(number, endpoints.clone(), stopped.clone()));
         }
@@ -155,6 +157,7 @@ struct Worker {
     answered: Arc<watch::Sender<u64>>,
     rng: Rng,
     think: Duration,
+    prefix: String,
     /// The last value seen for each key, which the next swap expects.
     known: HashMap<String, Option<Value>>,
 }
@@ -181,7 +184,7 @@ impl Worker {
     /// One call; tells whether it was answered.
     async fn call(&mut self, client: &mut KvClient<Channel>) -> bool {
         let era = *self.answered.borrow() / CALLS_PER_KEYS;
-        let key = format!("register/{era}/{}", self.rng.usize(..KEYS));
+        let key = format!("{}/{era}/{}", self.prefix, self.rng.usize(..KEYS));
         let value = self.seen.values.fetch_add(1, Ordering::Relaxed);
         let expected = self.known.get(&key).copied().flatten();
         let (op, blind) = match self.rng.usize(..10) {

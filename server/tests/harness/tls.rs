@@ -1,9 +1,10 @@
-//! Certificates for clusters with TLS. The tests' clients present one that names the user `root`.
+//! Certificates for clusters with TLS. The tests' clients present one that names their user, usually `root`.
 
 use hyper_util::rt::TokioIo;
 use oxetcd_tls::{Authority, ClientTls, Protocol, Subject, TlsOptions};
 use std::{
     fs,
+    path::{Path, PathBuf},
     sync::{Arc, Mutex, PoisonError, Weak},
 };
 use tempfile::TempDir;
@@ -19,7 +20,7 @@ static SHARED: Mutex<Weak<Pki>> = Mutex::new(Weak::new());
 /// The files, which are deleted with their last user.
 pub(crate) struct Pki {
     dir: TempDir,
-    client: ClientTls,
+    root: Arc<ClientTls>,
 }
 
 impl Pki {
@@ -35,20 +36,25 @@ impl Pki {
         let ca = Authority::new("test").expect("a CA");
         let path = |name: &str| dir.path().join(name);
         fs::write(path("ca.crt"), ca.cert()).expect("written");
-        for (serial, name) in [(1, "member"), (2, "root")] {
+        for (serial, name) in (1..).zip(["member", "root", "team", "batch", "filler"]) {
             let hosts = vec!["127.0.0.1".to_owned()];
             let subject = Subject { common_name: name.to_owned(), hosts, expired: false, serial };
             let issued = ca.issue(&subject).expect("a certificate");
             fs::write(path(&format!("{name}.crt")), issued.cert).expect("written");
             fs::write(path(&format!("{name}.key")), issued.key).expect("written");
         }
-        let options = TlsOptions {
-            cert_file: Some(path("root.crt")),
-            key_file: Some(path("root.key")),
-            trusted_ca_file: Some(path("ca.crt")),
-            ..TlsOptions::default()
-        };
-        Pki { client: ClientTls::new(options, Protocol::Grpc).expect("usable files"), dir }
+        Pki { root: client(dir.path(), "root", Protocol::Grpc), dir }
+    }
+
+    /// The TLS settings of a client that connects as `user`.
+    pub(crate) fn client_of(&self, user: &str, protocol: Protocol) -> Arc<ClientTls> {
+        client(self.dir.path(), user, protocol)
+    }
+
+    /// The environment in which `etcdctl` connects as `user`.
+    pub(crate) fn etcdctl_variables(&self, user: &str) -> [(&'static str, PathBuf); 3] {
+        let [cert, key, ca] = files_of(self.dir.path(), user);
+        [("ETCDCTL_CERT", cert), ("ETCDCTL_KEY", key), ("ETCDCTL_CACERT", ca)]
     }
 
     /// The flags with which `etcdctl` connects as `root`.
@@ -74,19 +80,35 @@ impl Pki {
     }
 }
 
+/// The certificate and the key of `user`, and the certificate of the CA.
+fn files_of(dir: &Path, user: &str) -> [PathBuf; 3] {
+    [dir.join(format!("{user}.crt")), dir.join(format!("{user}.key")), dir.join("ca.crt")]
+}
+
+fn client(dir: &Path, user: &str, protocol: Protocol) -> Arc<ClientTls> {
+    let [cert_file, key_file, trusted_ca_file] = files_of(dir, user).map(Some);
+    let options = TlsOptions { cert_file, key_file, trusted_ca_file, ..TlsOptions::default() };
+    Arc::new(ClientTls::new(options, protocol).expect("usable files"))
+}
+
 /// Connects to `host:port` as `root`.
-pub(super) async fn connect(address: &str) -> Result<Channel, Status> {
+pub(super) async fn connect_as_root(address: &str) -> Result<Channel, Status> {
     let pki = SHARED.lock().unwrap_or_else(PoisonError::into_inner).upgrade();
     let pki = pki.ok_or_else(|| Status::unavailable("no test holds the certificates"))?;
+    connect(pki.root.clone(), address).await
+}
+
+/// Connects to `host:port` with the certificate of `client`.
+pub(crate) async fn connect(client: Arc<ClientTls>, address: &str) -> Result<Channel, Status> {
     let endpoint = Endpoint::from_shared(format!("http://{address}")).expect("a URL");
     let address = address.to_owned();
     let connector = tower::service_fn(move |_: http::Uri| {
-        let pki = pki.clone();
+        let client = client.clone();
         let address = address.clone();
         async move {
             let socket = TcpStream::connect(&address).await?;
             socket.set_nodelay(true)?;
-            pki.client.connect(socket, &address).await.map(TokioIo::new)
+            client.connect(socket, &address).await.map(TokioIo::new)
         }
     });
     let channel = endpoint.connect_timeout(super::ask::ANSWER_LIMIT).connect_with_connector(connector).await;

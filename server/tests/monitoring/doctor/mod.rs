@@ -5,7 +5,6 @@
 mod access;
 mod autopilot;
 mod data;
-pub(crate) mod lookout;
 mod members;
 mod moving;
 mod speed;
