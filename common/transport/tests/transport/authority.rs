@@ -128,7 +128,7 @@ async fn a_preface_in_pieces_opens_a_filtered_connection() {
 fn an_http1_request_that_begins_like_the_preface_passes_whole() {
     let request = b"PRI * HTTP/1.1\r\n\r\n";
     let mut filter = Filter::default();
-    let mut output = Vec::new();
+    let mut output = Vec::<u8>::new();
     for byte in request.chunks(1) {
         let mut rest = Vec::new();
         let unchanged = filter.push(byte, &mut rest);
