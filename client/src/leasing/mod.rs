@@ -29,11 +29,8 @@ use crate::{Client, Error, Namespace, prefix::Prefix};
 use bytes::Bytes;
 use cache::{Lookup, Ticket};
 use owner::Owner;
-use oxetcd_api::{
-    LeaseId,
-    etcdserverpb::{
-        Compare, PutRequest, RangeRequest, RangeResponse, ResponseOp, TxnRequest, response_op::Response,
-    },
+use oxetcd_api::etcdserverpb::{
+    Compare, PutRequest, RangeRequest, RangeResponse, ResponseOp, TxnRequest, response_op::Response,
 };
 use std::sync::Arc;
 
