@@ -2,7 +2,7 @@
 
 use crate::{
     audit::audited,
-    http::{Access, Decode, Http, Role, Text},
+    http::{Access, Decode, Http, Role, Text, passwordless},
 };
 use bytes::Bytes;
 use hyper::{Method, Request, Response, body::Incoming};
@@ -103,6 +103,9 @@ impl Apis {
         if self.console && redirect.is_none() {
             if path == Decode::PATH {
                 return self.decode.answer(request).await.into_response();
+            }
+            if path == passwordless::PATH {
+                return passwordless::answer(&self.http.member, &request).await.into_response();
             }
             let page = browser::console_path(&request);
             if let Some(file) = oxetcd_console::respond(request.method(), page, request.uri().query()) {

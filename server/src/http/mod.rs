@@ -9,6 +9,7 @@ mod decode;
 mod guard;
 mod health;
 mod leases;
+pub(crate) mod passwordless;
 mod peer;
 mod peer_certificate;
 mod promote;
