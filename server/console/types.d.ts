@@ -64,7 +64,8 @@ declare namespace Wire {
     dbSizeQuota?: string;
     errors?: string[];
   };
-  type Timeline = { at?: { revision: number | null }; times_ms: (number | null)[] };
+  type RevisionAt = { revision: number | null; earliest: number | null; latest: number | null };
+  type Timeline = { now_ms: number; at?: RevisionAt; times_ms: (number | null)[] };
   type Decoded = { yaml?: string; redactedYaml?: string; note?: string };
   type V2Node = {
     key: string;

@@ -6,6 +6,7 @@ macro_rules! embed {
 
 /// Path below `web/`, and content.
 pub(crate) const FILES: &[(&str, &str)] = embed![
+    "access/address.js",
     "access/explain.js",
     "access/forms.js",
     "access/login.js",
@@ -33,12 +34,12 @@ pub(crate) const FILES: &[(&str, &str)] = embed![
     "etcd/watch.js",
     "folders/actions.js",
     "folders/changes.js",
-    "folders/doubts.js",
     "folders/file.js",
     "folders/history.js",
     "folders/plan.js",
     "folders/preview.js",
     "folders/reader.js",
+    "folders/reserved.js",
     "folders/restore.js",
     "folders/sizes.js",
     "folders/view.js",
@@ -62,7 +63,6 @@ pub(crate) const FILES: &[(&str, &str)] = embed![
     "text/diff.js",
     "text/formats.js",
     "text/lines.js",
-    "text/scanner.js",
     "text/sha256.js",
     "text/units.js",
     "ui/dialog.js",

@@ -36,7 +36,9 @@ class Feed {
   gap = div("");
   counter = note();
   toggle = button("Pause", () => this.pause(!this.paused));
-  /** Changes that are not drawn yet. Those that were replayed lack the time of arrival. @type {(Change & {time?: number})[]} */
+  /** Changes whose times are not looked up yet. @type {Change[]} */
+  arrived = [];
+  /** Changes that are not drawn yet. @type {(Change & {time?: number})[]} */
   waiting = [];
   total = 0;
   paused = false;
@@ -46,12 +48,9 @@ class Feed {
   constructor(spans) {
     this.id = JSON.stringify(spans);
     this.watch = new Watch(spans, 0, {
-      changes: (changes, replayed) => {
-        const timed = changes
-          .slice(-KEPT_ROWS)
-          .map((change) => ({ ...change, time: change.modified > replayed ? Date.now() : undefined }));
+      changes: (changes) => {
         this.total += changes.length;
-        this.waiting = this.waiting.concat(timed).slice(-KEPT_ROWS);
+        this.arrived = this.arrived.concat(changes).slice(-KEPT_ROWS);
       },
       state: (text) => this.showState(text),
       gap: (_, cause) => fill(this.gap, problem(GAPS[cause])),
@@ -81,19 +80,29 @@ class Feed {
     fill(this.state, this.paused ? badge("Paused", "warn") : watching);
   }
 
+  /**
+   * Takes the times from the member, because a change can arrive long after it was made. This goes on during a
+   * pause, since a compaction drops the times.
+   */
+  async lookUpTimes() {
+    const changes = this.arrived.splice(0);
+    const times = await timesOf(changes.map(({ modified }) => modified));
+    const timed = changes.map((change) => ({ ...change, time: times.get(change.modified) }));
+    this.waiting = this.waiting.concat(timed).slice(-KEPT_ROWS);
+  }
+
   async draw() {
+    await this.lookUpTimes();
     if (this.paused || this.waiting.length === 0) return;
     const { rows, total } = this;
-    const changes = this.waiting.splice(0).reverse();
-    const times = await timesOf(changes.filter(({ time }) => !time).map(({ modified }) => modified));
-    rows.prepend(...changes.map((change) => rowOf(change, change.time ?? times.get(change.modified))));
+    rows.prepend(...this.waiting.splice(0).reverse().map(rowOf));
     while (rows.childElementCount > KEPT_ROWS) rows.lastChild?.remove();
     fill(this.counter, `${number(total)} received`, total > KEPT_ROWS && `, the last ${KEPT_ROWS} shown`);
   }
 }
 
-/** @param {Change} change @param {number} [time] */
-function rowOf({ key, value, version, modified, deleted }, time) {
+/** @param {Change & {time?: number}} change */
+function rowOf({ key, value, version, modified, deleted, time }) {
   const kind = deleted
     ? badge("deleted", "bad")
     : version === 1

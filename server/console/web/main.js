@@ -1,11 +1,18 @@
 // The frame of every page: navigation, the state of the connection, and global shortcuts.
+import {
+  claimAddress,
+  clearAddress,
+  clearForeignAddress,
+  modeQuery,
+  rememberMode,
+} from "./access/address.js";
 import { logIn } from "./access/login.js";
-import { followAccess, keepToken, modeQuery, rememberMode } from "./access/session.js";
+import { followAccess, keepToken } from "./access/session.js";
 import { scrape } from "./cluster/metrics.js";
 import { listMembers, otherConsoles, unreachablePeers } from "./cluster/peers.js";
-import { Refusal, call, isAnotherUser, requireLogin, session } from "./etcd/gateway.js";
+import { Refusal, call, requireLogin, session } from "./etcd/gateway.js";
 import { reads } from "./etcd/kv.js";
-import { loadRights } from "./etcd/rights.js";
+import { forgetRights, loadRights } from "./etcd/rights.js";
 import { alarmOf, explainAlarm } from "./etcd/sentences.js";
 import { pause, repeat } from "./etcd/timing.js";
 import { keysView } from "./keys/view.js";
@@ -19,17 +26,18 @@ const STATUS_EVERY_MS = 2000;
 const PEERS_EVERY_MS = 5000;
 const BUSY_AFTER_MS = 3000;
 
-/** @type {{name: string, load: () => Promise<View>}[]} */
+/** The link to a page that `resumes` leads to its last address. @type {{name: string, resumes?: boolean, load: () => Promise<View>}[]} */
 const PAGES = [
   { name: "Keys", load: async () => keysView },
-  { name: "Live", load: async () => (await import("./live.js")).liveView },
+  { name: "Live", resumes: true, load: async () => (await import("./live.js")).liveView },
   { name: "Cluster", load: async () => (await import("./cluster/view.js")).clusterView },
   { name: "Leases", load: async () => (await import("./cluster/leases.js")).leasesView },
   { name: "Users", load: async () => (await import("./access/view.js")).usersView },
   { name: "Clients", load: async () => (await import("./cluster/clients.js")).clientsView },
 ];
 
-const links = PAGES.map(({ name }) => h("a", { href: `#${name.toLowerCase()}` }, name));
+const hashes = PAGES.map(({ name }) => `#${name.toLowerCase()}`);
+const links = PAGES.map(({ name }, at) => h("a", { href: hashes[at] }, name));
 const state = h("span", { class: "state" });
 const release = h("small", { class: "release" });
 const account = h("span", { class: "row" });
@@ -45,8 +53,7 @@ let memberId = "";
 
 function address() {
   const [hash, query] = location.hash.split(/\?(.*)/);
-  const at = links.findIndex((link) => link.hash === hash);
-  return { at: Math.max(0, at), params: new URLSearchParams(query) };
+  return { at: Math.max(0, hashes.indexOf(hash)), params: new URLSearchParams(query) };
 }
 
 function toggleReadOnly() {
@@ -64,11 +71,14 @@ function showAccount() {
     readOnly && badge("Read-only", "warn"),
     button(readOnly ? "Allow changes" : "Switch to read-only", toggleReadOnly),
     user && h("b", {}, visibleName(user)),
-    user &&
-      (token
-        ? button("Log out", () => location.reload())
-        : !reads.learner && button("Log in", logInAsAnother)),
+    user && (token ? button("Log out", endSession) : !reads.learner && button("Log in", logInAsAnother)),
   );
+}
+
+/** The token exists only in memory, so a reload drops it. */
+function endSession() {
+  clearAddress();
+  location.reload();
 }
 
 const logInAsAnother = () => requireLogin("A password takes the place of your certificate.");
@@ -85,11 +95,13 @@ async function route() {
   try {
     // The status tells who the user is, and whether there is a quorum.
     const [view] = await Promise.all([PAGES[at].load(), firstStatus.then(loadRights)]);
-    if (!signal.aborted)
-      fill(
-        main,
-        view(address().params, signal, (follow) => (follower = { at, follow })),
-      );
+    if (signal.aborted) return;
+    claimAddress();
+    if (PAGES[at].resumes) links[at].href = location.hash;
+    fill(
+      main,
+      view(address().params, signal, (follow) => (follower = { at, follow })),
+    );
   } catch (error) {
     // Browsers remember a failed import, which is a `TypeError`, until the page is reloaded.
     if (!signal.aborted)
@@ -100,7 +112,7 @@ async function route() {
 /** Loads the code of all pages, which could not be loaded during an outage. A failure shows when its page is opened. */
 const preload = () => Promise.allSettled([...PAGES.map(({ load }) => load()), import("./folders/view.js")]);
 
-/** Loads again whatever has failed during an outage. */
+/** Loads again whatever has failed during an outage, or at a limit. */
 function recover() {
   session.interrupted = false;
   for (const retry of main.querySelectorAll(".retry")) if (retry instanceof HTMLElement) retry.click();
@@ -108,10 +120,15 @@ function recover() {
 
 /** Drops everything that the previous user has seen or begun. @param {string} before That user. */
 function changeUser(before) {
-  if (isAnotherUser(before)) {
+  if (before !== session.user) {
     dismiss("dialog:not(.login)");
     document.querySelector(".toast")?.remove();
     session.kept.clear();
+    forgetRights();
+    clearForeignAddress();
+    links.forEach((link, at) => (link.href = hashes[at]));
+    // It may name the limit that has refused the previous user.
+    fill(banner);
   }
   route();
 }
@@ -242,13 +259,20 @@ session.logIn = async (reason) => {
   showAccount();
 };
 function followAddress() {
-  const { at, params } = address();
-  if (follower?.at === at) follower.follow(params);
-  else route();
+  if (follower?.at !== address().at) return route();
+  claimAddress();
+  follower.follow(address().params);
 }
 
 addEventListener("hashchange", followAddress);
+// Browsers keep a page that was left, with its token, for the Back button. Its user may have gone since.
+addEventListener("pageshow", ({ persisted }) => {
+  if (!persisted) return;
+  fill(document.body);
+  location.reload();
+});
 addEventListener("popstate", () => {
+  clearForeignAddress();
   if (location.search === modeQuery()) return;
   // This entry is from before the mode was switched. Browsers need not report its hash as changed.
   rememberMode();

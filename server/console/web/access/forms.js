@@ -1,10 +1,10 @@
 // Dialogs that change users and roles. Each resolves to whether it did.
-import { acceptsCertificate, call, session } from "../etcd/gateway.js";
+import { acceptsCertificate, call, requireLogin, session } from "../etcd/gateway.js";
 import { grantsOfRole } from "../etcd/rights.js";
 import { NO_END, keySpan, prefixSpan, toWire } from "../etcd/spans.js";
 import { unescaped, visibleName } from "../text/bytes.js";
 import { ask, choice, field, input } from "../ui/dialog.js";
-import { div, note } from "../ui/dom.js";
+import { div, note, toast } from "../ui/dom.js";
 
 /** A password that is typed twice, because a typo in root's would lock out the only administrator. */
 function newPassword() {
@@ -35,11 +35,19 @@ export function addUser() {
 }
 
 /** @param {string} name */
-export function changePassword(name) {
+export async function changePassword(name) {
   const password = newPassword();
-  return ask({ title: `New password for ${visibleName(name)}`, verb: "Change" }, password.element, () =>
-    call("auth/user/changepw", { name, password: password.read() }),
+  const done = await ask(
+    { title: `New password for ${visibleName(name)}`, verb: "Change" },
+    password.element,
+    () => call("auth/user/changepw", { name, password: password.read() }),
   );
+  if (!done) return false;
+  // The change has revoked the user's tokens.
+  if (name === session.user && session.token)
+    await requireLogin("Your password was changed. Log in with the new one.");
+  else toast(`The password of ${visibleName(name)} was changed.`);
+  return true;
 }
 
 export function addRole() {
@@ -87,6 +95,8 @@ export function grantPermission(name) {
       const start = key.disabled ? "" : unescaped(key.value);
       const span = scope.value === "key" ? keySpan(start) : prefixSpan(start);
       if (!end.disabled) span.end = unescaped(end.value) || NO_END;
+      if (span.end !== NO_END && span.end <= span.start)
+        throw new Error("The end of the range must come after its first key.");
       return addPermission(name, type.value.toUpperCase(), span);
     },
   );

@@ -1,8 +1,10 @@
 // The login form. The password is sent once and not kept.
 import { call, isRefusal, session } from "../etcd/gateway.js";
-import { reads } from "../etcd/kv.js";
+import { NO_QUORUM, reads } from "../etcd/kv.js";
 import { ask, field, input } from "../ui/dialog.js";
 import { note } from "../ui/dom.js";
+
+const NO_LOGIN = "A login needs a quorum, and this member cannot reach one. Run etcdctl doctor.";
 
 /** @param {string} [why] */
 export function logIn(why) {
@@ -29,6 +31,7 @@ export function logIn(why) {
         if (user !== before) session.changed(before);
       } catch (error) {
         if (isRefusal(error, /authentication is not enabled/)) return logOut();
+        if (isRefusal(error, NO_QUORUM)) throw new Error(NO_LOGIN, { cause: error });
         password.focus();
         password.select();
         throw error;

@@ -1,4 +1,4 @@
-// Keeps the session in step with the member: read-only mode in the address, the token, and changes of users and roles.
+// Keeps the session in step with the member: the token, and changes of users and roles.
 import { call, session } from "../etcd/gateway.js";
 import { reads } from "../etcd/kv.js";
 import { loadRights } from "../etcd/rights.js";
@@ -10,14 +10,6 @@ const KEEP_TOKEN_MS = 2000;
 
 /** The revision of the users and roles that the session reflects. */
 let followed = NaN;
-
-/** The query of a console's address in the current mode. */
-export const modeQuery = () => (session.readOnly ? "?readonly" : "");
-
-/** Writes the mode into the current entry of the browser's history, so that a reload keeps it. */
-export function rememberMode() {
-  history.replaceState(null, "", Object.assign(new URL(document.URL), { search: modeQuery() }));
-}
 
 /** Uses the token while the tab is hidden. It would otherwise expire, and without a quorum nobody can log in again. */
 export async function keepToken() {

@@ -1,6 +1,6 @@
 // Users and roles: all of them for an administrator, their own for other users.
 import { latest } from "../cluster/metrics.js";
-import { call, session } from "../etcd/gateway.js";
+import { call, getJson, session } from "../etcd/gateway.js";
 import { reads } from "../etcd/kv.js";
 import { grantsOfRole, rolesOf, unlessDenied } from "../etcd/rights.js";
 import { repeat } from "../etcd/timing.js";
@@ -39,6 +39,9 @@ async function load(enabled, reload) {
   const all = await call("auth/user/list").catch(unlessDenied);
   const users = all ? (all.users ?? []) : [session.user];
   const roles = all ? ((await call("auth/role/list")).roles ?? []) : await rolesOf(session.user);
+  // Only a mark depends on this list, so the page does without it if a proxy withholds the route.
+  /** @type {string[]} */
+  const passwordless = all ? await getJson("console/passwordless").catch(() => []) : [];
   /** @type {Action} */
   const action = (label, form, className) =>
     all && !session.readOnly ? button(label, async () => (await form()) && reload(), className) : undefined;
@@ -48,7 +51,7 @@ async function load(enabled, reload) {
     heading("Users", state, toggle, action("New user", forms.addUser)),
     table(
       ["User", "Roles", ""],
-      await Promise.all(users.map((name) => userRow(name, roles, action))),
+      await Promise.all(users.map((name) => userRow(name, !passwordless.includes(name), roles, action))),
       "No users.",
     ),
     heading("Roles", action("New role", forms.addRole)),
@@ -70,8 +73,8 @@ function chip(text, revoke) {
   return h("span", { class: "badge chip" }, text, revoke);
 }
 
-/** @param {string} name @param {string[]} roles @param {Action} action */
-async function userRow(name, roles, action) {
+/** @param {string} name @param {boolean} hasPassword @param {string[]} roles @param {Action} action */
+async function userRow(name, hasPassword, roles, action) {
   const chips = (await rolesOf(name)).map((role) => {
     const revoke = () =>
       forms.takeAway("Revoke", `${visibleName(role)} from ${visibleName(name)}`, "auth/user/revoke", {
@@ -82,11 +85,11 @@ async function userRow(name, roles, action) {
   });
   const remove = () => forms.takeAway("Delete", `user ${visibleName(name)}`, "auth/user/delete", { name });
   return [
-    h("b", { class: "account" }, visibleName(name)),
+    div("row", h("b", { class: "account" }, visibleName(name)), !hasPassword && badge("certificate only")),
     div("row", chips),
     [
       action("Grant role", () => forms.grantRole(name, roles)),
-      action("Password", () => forms.changePassword(name)),
+      hasPassword && action("Password", () => forms.changePassword(name)),
       action("Delete", remove, "danger"),
     ],
   ];

@@ -1,19 +1,21 @@
 // The users and connections of this member, and the limits of the cluster.
-import { call, request, session } from "../etcd/gateway.js";
+import { getJson } from "../etcd/gateway.js";
 import { number, size } from "../text/units.js";
 import { andMore, code, div, heading, note, polled, table } from "../ui/dom.js";
+import { listMembers, otherConsoles } from "./peers.js";
 
 /**
  * @typedef {{requests: number, refusals: number, received_bytes: number, sent_bytes: number}} Traffic
  * @typedef {Traffic & {user: string, leases: number, watchers: number}} User
  * @typedef {Traffic & {user: string, address: string, watchers: number, lag: number, lagging_key: string | null}} Connection
  * @typedef {{kind: string, subject: string, max: number, used: number, refusals: number}} Limit
- * @typedef {{uptime_ms: number, users: User[], connections: Connection[], limits: Limit[], malformed: Record<string, string>}} Report
+ * @typedef {{member: string, member_id: string, uptime_ms: number, users: User[], connections: Connection[], limits: Limit[], malformed: Record<string, string>}} Report
  */
 
 const SHOWN_ROWS = 50;
-/** The bytes that rank like one request, as in etcdctl top. */
+/** The bytes, and the leases and watchers, that rank like one request per second, as in etcdctl top. */
 const BYTES_PER_REQUEST = 4096;
+const HELD_PER_REQUEST = 10;
 
 /** @type {View} */
 export function clientsView(_, signal) {
@@ -21,12 +23,12 @@ export function clientsView(_, signal) {
   let before;
   const load = async () => {
     // This call asks for a login if the token is missing or has expired.
-    await call("cluster/member/list");
-    /** @type {Record<string, string>} */
-    const headers = session.token ? { token: session.token } : {};
+    await listMembers();
     /** @type {Report} */
-    const report = await (await request("clients", { headers })).json();
-    const sections = [limits(report), users(report, before), connections(report)];
+    const report = await getJson("clients");
+    const others = otherConsoles(String(BigInt(`0x${report.member_id}`)), "clients");
+    const scope = note(`This page shows the member ${report.member}.`, others);
+    const sections = [scope, limits(report), users(report, before), connections(report)];
     before = report;
     return sections;
   };
@@ -54,15 +56,22 @@ function limits({ limits, malformed }) {
   ];
 }
 
-/** Rates since the report `before`, or else since the member's startup. @param {Report} report @param {Report} [before] */
+/** Rates since the report `before`, ranked as by etcdctl top. @param {Report} report @param {Report} [before] */
 function users(report, before) {
-  const earlier = before && before.uptime_ms < report.uptime_ms ? before : undefined;
-  const seconds = (report.uptime_ms - (earlier?.uptime_ms ?? 0)) / 1000;
-  const known = new Map(earlier?.users.map((user) => [user.user, user]));
+  const title = heading("Users", note("On this member. etcdctl top --by user covers all members."));
+  // The counters begin anew when the member restarts.
+  if (!before || before.uptime_ms >= report.uptime_ms)
+    return [title, div("card empty", "Measuring the rates…")];
+  const seconds = (report.uptime_ms - before.uptime_ms) / 1000;
+  const known = new Map(before.users.map((user) => [user.user, user]));
   const loads = report.users.map((user) => {
     const rate = (/** @type {keyof Traffic} */ field) =>
       Math.max(0, user[field] - (known.get(user.user)?.[field] ?? 0)) / seconds;
-    const weight = rate("requests") + (rate("received_bytes") + rate("sent_bytes")) / BYTES_PER_REQUEST;
+    const weight =
+      rate("requests") +
+      (rate("received_bytes") + rate("sent_bytes")) / BYTES_PER_REQUEST +
+      (user.leases + user.watchers) / HELD_PER_REQUEST;
+    const isRefused = rate("refusals") > rate("requests") / 10;
     const cells = [
       shownUser(user.user),
       number(rate("requests")),
@@ -72,11 +81,12 @@ function users(report, before) {
       number(user.leases),
       number(user.watchers),
     ];
-    return { weight, cells };
+    return { isRefused, weight, cells };
   });
-  loads.sort((one, other) => other.weight - one.weight);
+  // A user who is refused more than now and then comes first: its limits hide the load that it asks for.
+  loads.sort((one, other) => Number(other.isRefused) - Number(one.isRefused) || other.weight - one.weight);
   return [
-    heading("Users", note("On this member. etcdctl top --by user covers all members.")),
+    title,
     table(
       ["User", "Requests/s", "Refusals/s", "Received/s", "Sent/s", "Leases", "Watchers"],
       loads.slice(0, SHOWN_ROWS).map(({ cells }) => cells),

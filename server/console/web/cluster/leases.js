@@ -1,8 +1,8 @@
 // The page of leases: finding, granting, renewing and revoking them.
 import { call } from "../etcd/gateway.js";
-import { reads } from "../etcd/kv.js";
-import { describeLease, grant, idsIn, renew } from "../etcd/leases.js";
-import { mayWrite, mayWriteSome, unlessDenied } from "../etcd/rights.js";
+import { bytesOf, reads, scan } from "../etcd/kv.js";
+import { NO_LEASE, describeLease, grant, idsIn, renew } from "../etcd/leases.js";
+import { mayWrite, mayWriteSome, readableSpans, unlessDenied } from "../etcd/rights.js";
 import { keySpan } from "../etcd/spans.js";
 import { unescaped } from "../text/bytes.js";
 import { duration, hexId, number } from "../text/units.js";
@@ -26,6 +26,9 @@ import { Locks } from "./locks.js";
 const PAGE_LEASES = 25;
 const SHOWN_KEYS = 10;
 const REFRESH_MS = 5000;
+/** Each refresh reads about this much for a user who may not list the leases. */
+const SEARCHED_KEYS = 1000;
+const SEARCHED_BYTES = 1 << 20;
 
 /** @type {View} */
 export function leasesView(params, signal) {
@@ -35,20 +38,44 @@ export function leasesView(params, signal) {
   const load = async (reload) => {
     if (reads.local)
       throw new Error("Only the leader knows the time left of leases, and this member cannot ask it.");
-    const listed = await call("lease/leases").catch(unlessDenied);
-    const ids = await matching(listed?.leases?.map(({ ID }) => ID) ?? [], query);
-    let whenEmpty = query ? "No lease has this ID." : "No leases.";
-    if (!listed && !query) whenEmpty = "You may not list the leases. Find yours by its ID.";
-    return Promise.all([
-      locks.section(ids, unescaped(query), signal),
+    const { ids: known, keys, caveat } = await findLeases();
+    const ids = await matching(known, query);
+    const whenEmpty = query ? "No lease has this ID." : caveat ? "None among those keys." : "No leases.";
+    const sections = await Promise.all([
+      locks.section(ids, keys, unescaped(query), signal),
       leaseSection(ids, params, whenEmpty, reload),
     ]);
+    return [caveat && div("banner", caveat), sections];
   };
   return div(
     "page stack",
     searchForm("leases", "Find", "Find", "Lease ID, or name of a lock or election", query),
     polled(load, signal, REFRESH_MS),
   );
+}
+
+/**
+ * Lists the leases. If the user may not, it finds them on the readable keys instead, and says so in `caveat`.
+ * @returns {Promise<{ids: string[], keys?: Entry[], caveat?: string}>}
+ */
+async function findLeases() {
+  const listed = await call("lease/leases").catch(unlessDenied);
+  if (listed) return { ids: listed.leases?.map(({ ID }) => ID) ?? [] };
+  /** @type {Entry[]} */
+  const read = [];
+  let [bytes, scope] = [0, "the keys"];
+  for await (const entries of scan(readableSpans(), 0)) {
+    read.push(...entries);
+    bytes = entries.reduce((sum, entry) => sum + bytesOf(entry), bytes);
+    if (read.length < SEARCHED_KEYS && bytes < SEARCHED_BYTES) continue;
+    scope = `the first ${number(read.length)} keys`;
+    break;
+  }
+  const keys = read.filter(({ lease }) => lease !== NO_LEASE);
+  const caveat =
+    `You may not list the leases. This page shows those of ${scope} that you may read. ` +
+    "Find any other lease by its ID, and a lock by its name.";
+  return { ids: keys.map(({ lease }) => lease), keys, caveat };
 }
 
 /**

@@ -20,9 +20,14 @@ export class Locks {
   /** The names of the locks of each lease, least recently inspected first. @type {Map<string, Bytes[]>} */
   #names = new Map();
 
-  /** @param {string[]} ids The leases to search. @param {Bytes} wanted A name to look up too. @param {AbortSignal} signal */
-  async section(ids, wanted, signal) {
-    await this.#inspect(ids, signal);
+  /**
+   * @param {string[]} ids The leases to search.
+   * @param {Entry[] | undefined} keys The leased keys that were read, if the user may not list the leases.
+   * @param {Bytes} wanted A name to look up too. @param {AbortSignal} signal
+   */
+  async section(ids, keys, wanted, signal) {
+    if (keys) this.#names = new Map(ids.map((id) => [id, lockNames(id, keysOf(id, keys))]));
+    else await this.#inspect(ids, signal);
     const names = [...new Set([...(wanted ? [wanted] : []), ...[...this.#names.values()].flat().sort()])];
     const queues = await Promise.all(
       names.slice(0, SHOWN_LOCKS).map((name) => queueRows(name).catch(unlessDenied)),
@@ -37,7 +42,7 @@ export class Locks {
       table(
         ["Name", "Holder", "Queue"],
         queues.flatMap((rows) => rows ?? []),
-        searching ? "Searching…" : "None found.",
+        searching ? "Searching…" : keys ? "None among those keys." : "None found.",
       ),
     ];
   }
@@ -47,17 +52,19 @@ export class Locks {
     const alive = new Set(ids);
     for (const id of this.#names.keys()) if (!alive.has(id)) this.#names.delete(id);
     const due = [...ids.filter((id) => !this.#names.has(id)), ...this.#names.keys()];
-    for (const [id, names] of await lookUpAll(due.slice(0, INSPECTED_LEASES), lockNames, signal)) {
+    for (const [id, lease] of await lookUpAll(due.slice(0, INSPECTED_LEASES), describeLease, signal)) {
       this.#names.delete(id);
-      this.#names.set(id, names);
+      this.#names.set(id, lockNames(id, lease?.keys ?? []));
     }
   }
 }
 
-/** @param {string} id */
-async function lockNames(id) {
+/** @param {string} id @param {Entry[]} entries */
+const keysOf = (id, entries) => entries.filter(({ lease }) => lease === id).map(({ key }) => key);
+
+/** @param {string} id @param {Bytes[]} keys Those of the lease. */
+function lockNames(id, keys) {
   const suffix = `/${hexId(id)}`;
-  const keys = (await describeLease(id))?.keys ?? [];
   return keys.filter((key) => key.endsWith(suffix)).map((key) => key.slice(0, -suffix.length));
 }
 

@@ -1,5 +1,5 @@
 // The other members: which of them this one cannot reach, and the links to their consoles.
-import { modeQuery } from "../access/session.js";
+import { modeQuery } from "../access/address.js";
 import { call, isRefusal, request } from "../etcd/gateway.js";
 import { hexId } from "../text/units.js";
 import { h } from "../ui/dom.js";
@@ -31,16 +31,16 @@ export async function listMembers() {
   return known;
 }
 
-/** A link to the console at a client URL, in the mode of this one. @param {string} url */
-export const consoleLink = (url, label = url) =>
-  /^https?:\/\//.test(url) ? h("a", { href: `${url}/console/${modeQuery()}#cluster` }, label) : label;
+/** A link to a page of the console at a client URL, in the mode of this one. @param {string} url */
+export const consoleLink = (url, label = url, page = "cluster") =>
+  /^https?:\/\//.test(url) ? h("a", { href: `${url}/console/${modeQuery()}#${page}` }, label) : label;
 
 /** Links to the consoles of the other members. @param {string} ownId */
-export function otherConsoles(ownId) {
+export function otherConsoles(ownId, page = "cluster") {
   const links = known.flatMap(({ ID, name, clientURLs: [url] = [] }) =>
-    url && ID !== ownId ? [consoleLink(url, name)] : [],
+    url && ID !== ownId ? [" ", consoleLink(url, name, page)] : [],
   );
-  return links.length > 0 && ["Other members:", links];
+  return links.length > 0 && [" ", h("span", {}, "Other members:", links)];
 }
 
 /**

@@ -4,6 +4,7 @@ import { explain } from "./sentences.js";
 
 export const TIMEOUT_MS = 60_000;
 export const NEEDS_LOGIN = /user name is empty|invalid auth token|revision of auth store is old/;
+const TIMED_OUT = /^request timed out/;
 const NAMED_CERTIFICATE = /^CommonName of client/;
 /** Without the user and password that the address may hold, which `fetch` refuses. */
 const BASE = new URL("..", location.origin + location.pathname);
@@ -37,7 +38,7 @@ export const session = {
   pending: undefined,
   /** What pages keep between visits. It is dropped when the user changes. @type {Map<string, unknown>} */
   kept: new Map(),
-  /** Whether a request may have failed in an outage, and has not been retried since. */
+  /** Whether a request may have failed in an outage or at a limit, and has not been retried since. */
   interrupted: false,
 };
 
@@ -47,8 +48,14 @@ export const isRefusal = (error, reason) => error instanceof Refusal && reason.t
 /** @param {unknown} error */
 export const hadNoEffect = (error) => error instanceof Refusal && error.definite;
 
-/** Whether one user has taken the place of another. @param {string} before */
-export const isAnotherUser = (before) => Boolean(before && session.user) && before !== session.user;
+/**
+ * Ends the work of a user who has been replaced. The anonymous user counts like any other.
+ * @param {string} user The user who began the call. @param {string} path
+ */
+function requireSameUser(user, path) {
+  // The status belongs to the frame, which all users share.
+  if (user !== session.user && path !== "maintenance/status") throw new Error("The user has changed.");
+}
 
 /** @param {string} [reason] */
 export const requireLogin = (reason) =>
@@ -78,7 +85,8 @@ export async function request(path, options = {}) {
     },
   );
   if (response.ok) return response;
-  session.interrupted ||= response.status >= 502;
+  // A limit that has refused the request may be lifted, as an outage may end.
+  session.interrupted ||= response.status >= 502 || response.status === 429;
   const text = (await response.text().catch(() => "")).trim();
   const plain = response.headers.get("content-type")?.startsWith("text/plain") && response.status < 500;
   const reason = messageIn(text) || (plain && text.slice(0, 500)) || `HTTP ${response.status}`;
@@ -100,6 +108,12 @@ async function send(path, body, viaGrpc, signal) {
   return response;
 }
 
+/** Reads one of the member's plain HTTP routes as the current user. @param {string} path */
+export async function getJson(path) {
+  const headers = session.token ? { token: session.token } : undefined;
+  return (await request(path, { headers })).json();
+}
+
 /** Whether the browser itself can call as the user of its certificate. A reverse proxy cannot. */
 export const acceptsCertificate = () =>
   send("maintenance/status", "{}", true).then(
@@ -112,8 +126,8 @@ export const acceptsCertificate = () =>
  * @param {keyof typeof METHODS} path @param {object[]} messages @param {AbortSignal} [signal]
  */
 async function post(path, messages, signal) {
-  if (session.readOnly && (!READS.test(path) || "action" in messages[0]))
-    throw new Refusal("The console is in read-only mode.", 403);
+  const isWrite = !READS.test(path) || "action" in messages[0];
+  if (session.readOnly && isWrite) throw new Refusal("The console is in read-only mode.", 403);
   const body = messages.map((message) => JSON.stringify(message)).join("\n");
   for (;;) {
     const { user, token, viaGrpc } = session;
@@ -124,11 +138,14 @@ async function post(path, messages, signal) {
         if (session.viaGrpc) continue;
         Object.assign(session, { viaGrpc: true, user: session.certificate });
         session.changed(user);
-      } else if (!isRefusal(error, NEEDS_LOGIN)) throw error;
-      else await (token === session.token ? requireLogin() : session.pending);
-      // The status belongs to the frame, which all users share.
-      if (isAnotherUser(user) && path !== "maintenance/status")
-        throw new Refusal("Another user has logged in.", 403);
+      } else if (isRefusal(error, NEEDS_LOGIN)) {
+        await (token === session.token ? requireLogin() : session.pending);
+      } else {
+        if (isWrite && error instanceof Refusal && TIMED_OUT.test(error.reason))
+          error.message += " The change may still apply.";
+        throw error;
+      }
+      requireSameUser(user, path);
     }
   }
 }
@@ -144,7 +161,11 @@ function cutOff(cause) {
  * @returns {Promise<Wire.Responses[P]>}
  */
 export async function call(path, message = {}, signal) {
-  return (await post(path, [message], signal)).json().catch(cutOff);
+  const { user } = session;
+  const response = await (await post(path, [message], signal)).json().catch(cutOff);
+  // A late response could otherwise open a dialog for the next user.
+  requireSameUser(user, path);
+  return response;
 }
 
 /**
@@ -153,6 +174,7 @@ export async function call(path, message = {}, signal) {
  * @returns {AsyncGenerator<Wire.Streams[P]>}
  */
 export async function* stream(path, messages, signal) {
+  const { user } = session;
   const reader = (await post(path, messages, signal)).body?.pipeThrough(new TextDecoderStream()).getReader();
   let partial = "";
   for (let chunk; (chunk = await reader?.read().catch(cutOff))?.value;) {
@@ -161,6 +183,7 @@ export async function* stream(path, messages, signal) {
     partial = lines.pop() ?? "";
     for (const line of lines) {
       signal.throwIfAborted();
+      requireSameUser(user, path);
       const { result, error } = JSON.parse(line);
       if (error) throw new Refusal(error.message);
       yield result;

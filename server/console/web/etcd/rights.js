@@ -4,8 +4,13 @@ import { NO_QUORUM, reads } from "./kv.js";
 import { clip, covers, disjoint, prefixSpan } from "./spans.js";
 
 const ALL = [prefixSpan("")];
+const UNKNOWN = { root: true, readable: ALL, writable: ALL };
 /** The rights of the user, as last loaded. They only decide what the page offers; the member enforces them. */
-let rights = { root: true, readable: ALL, writable: ALL };
+let rights = UNKNOWN;
+
+export function forgetRights() {
+  rights = UNKNOWN;
+}
 
 /** @param {string} name */
 export const rolesOf = async (name) => (await call("auth/user/get", { name })).roles ?? [];
@@ -42,7 +47,7 @@ export async function loadRights() {
     const grants = await grantsOfUser(user);
     const spans = (right = "") => disjoint(grants.filter(({ type }) => type.includes(right)));
     const root = grants.some(({ role }) => role === "root");
-    if (user === session.user) rights = { root, readable: spans("READ"), writable: spans("WRITE") };
+    rights = { root, readable: spans("READ"), writable: spans("WRITE") };
   } catch (error) {
     if (isRefusal(error, /user name not found|permission denied/) && session.viaGrpc && !session.token) {
       rights = { root: false, readable: [], writable: [] };

@@ -4,13 +4,15 @@ import { hexId } from "../text/units.js";
 const FREE_SPACE =
   "Delete keys that you do not need. Then, on the Cluster page, save a Snapshot, click Compact, and Disarm the alarm.";
 
-/** @type {[RegExp, string][]} */
+const CHANGE_LIMIT = "An administrator can change that with etcdctl limit.";
+
+/** In a sentence, `$0` stands for the match, and `$1` for its first group. @type {[RegExp, string][]} */
 const SENTENCES = [
   [/^HTTP 40[17]/, "The proxy in front of the member wants a login. Reload the page."],
   [/^HTTP 413/, "The request is too large for the proxy in front of the member (HTTP 413)."],
-  [/^HTTP 50[23]/, "The proxy cannot reach the member ($&)."],
+  [/^HTTP 50[23]/, "The proxy cannot reach the member ($0)."],
   [/^HTTP 504/, "The member did not answer the proxy in time (HTTP 504)."],
-  [/^HTTP \d+/, "The proxy in front of the member refused the request ($&)."],
+  [/^HTTP \d+/, "The proxy in front of the member refused the request ($0)."],
   [/is not the member's/, "Something other than the member answered, such as a proxy's login page. Reload."],
   [
     /^CommonName of client/,
@@ -18,9 +20,11 @@ const SENTENCES = [
       "while authentication is enabled. Use a certificate without one, or open the member's gRPC port directly.",
   ],
   [/^no leader/, "The member has no leader. Writes and logins need a quorum."],
+  [/^request timed out/, "The cluster did not answer in time, and may have no quorum."],
+  [/^limit exceeded: user (".*") has \S+, and so is suspended/, `The user $1 is suspended. ${CHANGE_LIMIT}`],
   [
-    /^request timed out/,
-    "The cluster did not answer in time, and may have no quorum. A write may still apply.",
+    /^limit exceeded: (user|prefix) (".*") has ([\w-]+)=(\d+)(.*)/,
+    `The $1 $2 has reached its limit of $4 $3$5. ${CHANGE_LIMIT}`,
   ],
   [/database space exceeded/, `The database is full. ${FREE_SPACE}`],
   [/required revision has been compacted/, "That revision has been compacted."],
@@ -51,7 +55,7 @@ const SENTENCES = [
 /** @param {string} reason */
 export function explain(reason) {
   const [pattern, sentence] = SENTENCES.find(([pattern]) => pattern.test(reason)) ?? [];
-  return sentence?.replace("$&", () => pattern?.exec(reason)?.[0] ?? "") ?? reason;
+  return sentence?.replace(/\$(\d)/g, (_, group) => pattern?.exec(reason)?.[group] ?? "") ?? reason;
 }
 
 /** @type {Record<string, string>} */

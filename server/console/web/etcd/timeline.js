@@ -1,11 +1,9 @@
 // The times of revisions, from the member's timeline. A time that the member does not know stays unknown.
-import { Refusal, request, session } from "./gateway.js";
+import { number } from "../text/units.js";
+import { Refusal, getJson } from "./gateway.js";
 
 /** @param {Record<string, string>} query @returns {Promise<Wire.Timeline>} */
-async function ask(query) {
-  const headers = session.token ? { token: session.token } : undefined;
-  return (await request(`timeline?${new URLSearchParams(query)}`, { headers })).json();
-}
+const ask = (query) => getJson(`timeline?${new URLSearchParams(query)}`);
 
 /**
  * The known times of up to 500 revisions, in Unix milliseconds. History is useful without times, so this never fails.
@@ -25,7 +23,18 @@ export async function revisionAt(time) {
   const answer = await ask({ at: String(time) }).catch((error) => {
     if (!(error instanceof Refusal && error.status === 404)) throw error;
   });
-  if (!answer?.at?.revision)
-    throw new Error("This member does not know the revision at that time. Choose a change from the list.");
-  return answer.at.revision;
+  if (answer?.at?.revision) return answer.at.revision;
+  if (answer && time > answer.now_ms) throw new Error("That time is in the future, by the member's clock.");
+  const cause = answer?.at ? whyUnknown(answer.at) : "The proxy in front of it does not pass on /timeline.";
+  throw new Error(
+    `This member does not know the revision at that time. ${cause} Choose a change from the list.`,
+  );
+}
+
+/** @param {Wire.RevisionAt} bounds */
+function whyUnknown({ earliest, latest }) {
+  if (!earliest)
+    return "Its times begin later, after a compaction, its first startup or a jump of its clock.";
+  if (!latest) return "It has not reached a quorum since then.";
+  return `It was down or cut off, and knows only that it was from ${number(earliest)} to ${number(latest)}.`;
 }

@@ -10,7 +10,7 @@ const SETTLE_MS = 2000;
 
 /**
  * @typedef {object} Listener
- * @property {(changes: Change[], replayed: number) => void} changes Those up to the revision `replayed` are from the past.
+ * @property {(changes: Change[]) => void} changes
  * @property {(state: string) => void} state
  * @property {(revision: number, cause: "compacted" | "replaced") => void} gap Changes before `revision` may be
  *   missing. The history was replaced if the cluster was restored from an older snapshot.
@@ -56,7 +56,7 @@ export class Watch {
     const requests = this.cursors.map(({ span, from }, index) => ({
       create_request: { ...toWire(span), start_revision: from, watch_id: index + 1, filters: this.filters },
     }));
-    let replayed = 0;
+    let isSettling = false;
     try {
       for await (const response of stream("watch", requests, signal)) {
         const cursor = this.cursors[Number(response.watch_id) - 1];
@@ -67,10 +67,11 @@ export class Watch {
         }
         if (response.canceled) throw new Refusal(response.cancel_reason ?? "The watch was cancelled.");
         if (response.created) {
-          if (!replayed) this.#settle(signal);
-          replayed = Number(response.header.revision);
-          cursor.from ||= replayed + 1;
-          if (cursor.from > replayed + 1 && (await this.#rewind(cursor.from))) return true;
+          if (!isSettling) this.#settle(signal);
+          isSettling = true;
+          const next = Number(response.header.revision ?? 0) + 1;
+          cursor.from ||= next;
+          if (cursor.from > next && (await this.#rewind(cursor.from))) return true;
           this.listener.state("Watching");
         }
         if (response.events) {
@@ -81,7 +82,7 @@ export class Watch {
           cursor.from = changes[changes.length - 1].modified + 1;
           // Events that arrive late show that the stream lags.
           this.#settled = Math.min(this.#settled, cursor.from - 1);
-          this.listener.changes(changes, replayed);
+          this.listener.changes(changes);
         }
       }
       return false;

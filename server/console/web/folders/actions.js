@@ -8,12 +8,16 @@ import { nameField } from "../keys/editor.js";
 import { summary } from "../keys/kubernetes.js";
 import { brief, escaped, textOf } from "../text/bytes.js";
 import { keys, number } from "../text/units.js";
-import { ask, choice, field, input } from "../ui/dialog.js";
+import { ask, field, input } from "../ui/dialog.js";
 import { code, div, download, facts, fill, messageOf, note, toast } from "../ui/dom.js";
 import { firstLine, keyLine, lastLine } from "./file.js";
 import { MAX_BYTES, MAX_KEYS, TOO_MUCH, differences } from "./plan.js";
 import { SHOWN_KEYS, previewOfWrites, previewed, sample } from "./preview.js";
 import { readFile } from "./reader.js";
+import { LIMITS, divide } from "./reserved.js";
+
+const READ_AS_TEXT =
+  "The file lacks the first line of an export. Its keys and values are read as text; for base64, use etcdctl import.";
 
 /** What happened, and the folder to show next. Nothing happened without a report. @typedef {{report: string, done?: boolean, prefix?: Bytes}} Result */
 
@@ -51,6 +55,12 @@ async function overview(spans, at) {
   return { total, revision, content };
 }
 
+/** A remark if the folder has limits of the cluster. @param {Span[]} reserved @param {number} at 0 is now. */
+async function limitsRemark(reserved, at) {
+  if ((await count(reserved, at)).keys === 0) return "";
+  return `The cluster's limits are left out. Open the folder ${LIMITS} for them.`;
+}
+
 /** @param {Bytes} prefix */
 function fileNameOf(prefix) {
   const words = (textOf(prefix) ?? escaped(prefix)).match(/[\p{L}\p{M}\p{N}_]+/gu);
@@ -61,9 +71,11 @@ function fileNameOf(prefix) {
 /** @param {Bytes} prefix @param {number} at 0 is now. */
 export function exportFolder(prefix, at) {
   return previewed({ title: `Export ${nameOf(prefix)}`, verb: "Export" }, async () => {
-    const spans = readableSpans(prefix);
+    const { own: spans, reserved } = divide(prefix);
     const { total, revision, content } = await overview(spans, at);
+    const limits = await limitsRemark(reserved, revision);
     const remarks = [
+      limits && div("banner", limits),
       !mayReadAll(prefix) && div("banner", "The file gets only the keys that you may read."),
       reads.local && div("banner", "This is the member's own data, which may be stale. Leases get no TTL."),
       note("The file holds the values unencrypted, Secrets included. etcdctl import reads it too."),
@@ -103,32 +115,41 @@ function withPrefix(records, from, to) {
   });
 }
 
+/**
+ * The prefix that `folder` can replace in a file's keys, or "" if the user has to name it. The prefix `/app` will
+ * not do for the folder `/copy/`, because `/app/a` would become `/copy//a`.
+ * @param {Bytes[]} prefixes Those in the file's first lines. @param {Bytes} folder
+ */
+function replaceable(prefixes, folder) {
+  const [first = ""] = prefixes;
+  return new Set(prefixes).size === 1 && first.at(-1) === folder.at(-1) ? first : "";
+}
+
 /** @param {Bytes} prefix @returns {Promise<Result>} */
 export async function importFolder(prefix) {
   const file = input("File", { type: "file", required: true });
   const [from, to] = [nameField("Replace the prefix", ""), nameField("With", "")];
-  const base64 = choice("Base64", ["by the format", "none", "keys", "values", "both"]);
-  const state = div("");
+  const state = div("stack");
   const read = async () => {
     const chosen = file.files?.[0] ?? new Blob();
     if (chosen.size > MAX_BYTES) throw new Error(TOO_MUCH);
-    const stated = base64.selectedIndex ? base64.value : "";
-    const contents = readFile(new Uint8Array(await chosen.arrayBuffer()), stated, MAX_KEYS);
+    const contents = readFile(new Uint8Array(await chosen.arrayBuffer()), MAX_KEYS);
     // Keys that are not in this folder are moved into it.
     const inside = contents.records.every(({ key }) => key.startsWith(prefix));
     // A default shows only in a field that the user has not edited.
-    from.control.defaultValue = escaped(inside ? "" : contents.prefix);
+    from.control.defaultValue = escaped(inside ? "" : replaceable(contents.prefixes, prefix));
     to.control.defaultValue = escaped(inside ? "" : prefix);
     fill(
       state,
       note(`The file has ${keys(contents.records.length)}.`),
+      contents.prefixes.length === 0 && div("banner", READ_AS_TEXT),
       contents.remark && div("banner", contents.remark),
     );
     return contents;
   };
   /** @type {ReturnType<typeof read> | undefined} */
   let reading;
-  file.onchange = base64.onchange = () => {
+  file.onchange = () => {
     fill(state);
     // The error is shown when the form is submitted.
     (reading = read()).catch(() => {});
@@ -136,16 +157,12 @@ export async function importFolder(prefix) {
   /** @type {Incoming[]} */
   let records = [];
   const words = { past: "Imported", moved: false, remark: "" };
-  const hint = "From the console or etcdctl export, etcdctl get -w json, or consul kv export.";
-  const body = [
-    field(file, hint),
-    field(base64, "Which fields are base64, if jq has changed the file."),
-    state,
-    from.element,
-    to.element,
-  ];
+  const hint = "An export of the console or etcdctl. For other files, use etcdctl import.";
+  const body = [field(file, hint), state, from.element, to.element];
   const chosen = await ask({ title: "Import keys", verb: "Preview" }, body, async () => {
     const contents = await (reading ?? read());
+    if (to.read() && !from.read())
+      throw new Error("Enter the prefix to replace, or empty “With” to keep the names of the keys.");
     records = withPrefix(contents.records, from.read(), asFolder(to.read(), from.read()));
     Object.assign(words, { moved: from.read() !== to.read(), remark: contents.remark });
   });
@@ -168,7 +185,8 @@ export async function copyFolder(prefix, at, verb) {
     },
   );
   if (!chosen) return { report: "" };
-  const [target, spans] = [asFolder(name.read(), prefix), readableSpans(prefix)];
+  const target = asFolder(name.read(), prefix);
+  const { own: spans, reserved } = divide(prefix);
   const title = `${verb} ${nameOf(prefix)} to ${nameOf(target)}`;
   const { done, report } = await previewed({ title, verb }, async (signal) => {
     const entries = await readAll(spans, at, signal);
@@ -181,10 +199,11 @@ export async function copyFolder(prefix, at, verb) {
       throw new Error(
         "Keys would be renamed into the folder that they leave. Use another prefix in between.",
       );
-    const remark = mayReadAll(prefix) ? "" : "Only the keys that you may read are copied.";
+    const unread = mayReadAll(prefix) ? "" : "Only the keys that you may read are copied.";
+    const remark = `${unread} ${await limitsRemark(reserved, at)}`.trim();
     return previewOfWrites(records, signal, { past: rename ? "Renamed" : "Copied", moved: true, remark });
   });
-  const left = done && rename ? (await count(spans, 0).catch(() => undefined))?.keys : 0;
+  const left = done && rename ? (await count(readableSpans(prefix), 0).catch(() => undefined))?.keys : 0;
   return {
     done,
     report: report + (left ? ` ${nameOf(prefix)} still has ${keys(left)}.` : ""),
@@ -206,7 +225,8 @@ export function undelete(spans, revision) {
 export function deleteFolder(prefix) {
   const span = prefixSpan(prefix);
   return previewed({ title: `Delete ${nameOf(prefix)}?`, verb: "Delete", danger: true }, async () => {
-    const { revision, content } = await overview([span], 0);
+    const { total, revision, content } = await overview([span], 0);
+    if (total === 0) throw new Error("The folder has no keys to delete.");
     const run = async () => {
       const compare = [{ ...toWire(span), target: "MOD", result: "LESS", mod_revision: revision + 1 }];
       const response = await call("kv/txn", {
@@ -221,6 +241,7 @@ export function deleteFolder(prefix) {
       if (!response.succeeded)
         throw new Error("Another client has added or changed a key since the preview. Nothing was deleted.");
       const deleted = Number(response.responses?.[0].response_delete_range?.deleted ?? 0);
+      if (deleted === 0) throw new Error("Another client has deleted the keys since the preview.");
       return `Deleted ${keys(deleted)} at revision ${number(response.header.revision)}.`;
     };
     return {

@@ -2,7 +2,8 @@
 //
 // etcd reads history only forwards, through a watch, which does not say when it has caught up. So the list replays
 // from the oldest revision, keeps the newest rows, and is redrawn as they arrive. When a busy folder has cost too
-// much, it skips half of the revisions that remain.
+// much, a second watch probes the later half of the revisions that remain. The replay skips to that half only if the
+// probe finds a change there, because the folder may have been quiet since.
 import { bytesOf } from "../etcd/kv.js";
 import { successive } from "../etcd/timing.js";
 import { Watch } from "../etcd/watch.js";
@@ -11,6 +12,8 @@ const KEPT_REVISIONS = 100;
 const KEPT_KEYS = 5;
 const REPLAYED_REVISIONS = 2000;
 const REPLAYED_BYTES = 16 << 20;
+/** A probe that finds nothing for this long gives up. That only makes the replay longer. */
+const PROBE_MS = 1000;
 
 /** @typedef {"created" | "updated" | "deleted"} Kind */
 /** The first of the `count` keys that a revision has changed. @typedef {{revision: number, count: number, keys: {key: Bytes, kind: Kind}[]}} Row */
@@ -19,6 +22,11 @@ export class Changes {
   /** @type {Map<number, Row>} */
   #rows = new Map();
   #cost = { revisions: 0, bytes: 0 };
+  /** The revision that the replay has reached. */
+  #reached = 0;
+  /** The start of the last probe that found nothing. */
+  #quietFrom = Infinity;
+  #isProbing = false;
   /** The rows are complete from this revision on. */
   since = 1;
   /** The oldest revision that has not been compacted. */
@@ -37,6 +45,7 @@ export class Changes {
     this.filters = filters;
     this.until = until;
     this.end = Math.min(now, until);
+    this.signal = signal;
     this.watching = successive(signal);
     this.#replay(1);
   }
@@ -49,7 +58,7 @@ export class Changes {
   #replay(from) {
     this.#rows.clear();
     this.#cost = { revisions: 0, bytes: 0 };
-    this.since = from;
+    this.since = this.#reached = from;
     /** @type {import("../etcd/watch.js").Listener} */
     const listener = {
       changes: (changes) => this.#add(changes),
@@ -88,11 +97,37 @@ export class Changes {
     }
     const dropped = this.newestFirst().at(KEPT_REVISIONS);
     if (dropped) this.#dropBefore(dropped.revision + 1);
-    const reached = changes[changes.length - 1].modified;
+    this.#reached = changes[changes.length - 1].modified;
     const costly = this.#cost.revisions > REPLAYED_REVISIONS || this.#cost.bytes > REPLAYED_BYTES;
     // The watches of several spans advance separately, so only a single one can be ended early.
-    if (reached > this.until && this.spans.length === 1) this.watching();
-    else if (costly && this.end - reached > 2 * KEPT_REVISIONS)
-      this.#replay(Math.ceil((reached + this.end) / 2));
+    if (this.#reached > this.until && this.spans.length === 1) this.watching();
+    else if (costly && !this.#isProbing) this.#skipAhead();
+  }
+
+  async #skipAhead() {
+    // The replay can pass that revision if the probe was merely slow.
+    const limit = this.#reached < this.#quietFrom ? Math.min(this.end, this.#quietFrom) : this.end;
+    if (limit - this.#reached <= 2 * KEPT_REVISIONS) return;
+    const middle = Math.ceil((this.#reached + limit) / 2);
+    this.#isProbing = true;
+    const hasChanges = await this.#probe(middle);
+    this.#isProbing = false;
+    if (!hasChanges) this.#quietFrom = middle;
+    else if (this.#reached < middle && !this.signal.aborted) this.#replay(middle);
+  }
+
+  /** Resolves to true once it has seen a change between `from` and the end. @param {number} from @returns {Promise<boolean>} */
+  #probe(from) {
+    const found = new AbortController();
+    const signal = AbortSignal.any([this.signal, found.signal, AbortSignal.timeout(PROBE_MS)]);
+    /** @type {import("../etcd/watch.js").Listener} */
+    const listener = {
+      changes: ([first]) => first.modified <= this.end && found.abort(),
+      // The replay reports these.
+      state: () => {},
+      gap: () => {},
+    };
+    new Watch(this.spans, from, listener, this.filters).run(signal);
+    return new Promise((resolve) => signal.addEventListener("abort", () => resolve(found.signal.aborted)));
   }
 }

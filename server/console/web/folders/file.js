@@ -24,7 +24,9 @@ export function keyLine({ key, value, lease }, ttl) {
     /^(-?)(.*)/,
     (_, sign, digits) => sign + digits.padStart(16 - sign.length, "0"),
   );
-  const leased = lease !== NO_LEASE && { lease: id, ttl: ttl && Math.max(0, ttl) };
+  // The member rounds seconds down, and in the file 0 means that the lease has ended.
+  const seconds = ttl === 0 ? 1 : ttl && Math.max(0, ttl);
+  const leased = lease !== NO_LEASE && { lease: id, ttl: seconds };
   return line({ ...textField("key", key), ...textField("value", value), ...leased });
 }
 

@@ -5,7 +5,7 @@ import { keySpan } from "../etcd/spans.js";
 import { revisionAt, timesOf } from "../etcd/timeline.js";
 import { repeat, successive } from "../etcd/timing.js";
 import { restore } from "../keys/edit.js";
-import { keys, localTime, number, timeZone } from "../text/units.js";
+import { keys, localTime, number, parseLocalTime, timeZone } from "../text/units.js";
 import { ask, field, input } from "../ui/dialog.js";
 import { andMore, badge, button, div, fill, folderLink, h, keyLink, note, table, titled } from "../ui/dom.js";
 import { undelete } from "./actions.js";
@@ -64,6 +64,8 @@ async function askForTime() {
   const time = input("Time", {
     type: "datetime-local",
     step: 1,
+    min: "1970-01-01T00:00",
+    max: "9999-12-31T00:00",
     required: true,
     value: localTime(Date.now()),
   });
@@ -72,7 +74,7 @@ async function askForTime() {
     { title: "Restore to a time", verb: "Preview" },
     field(time, `In the zone ${timeZone()}.`),
     async () => {
-      revision = await revisionAt(new Date(time.value).getTime());
+      revision = await revisionAt(parseLocalTime(time.value));
     },
   );
   return found ? revision : 0;

@@ -117,6 +117,7 @@ function leaseRemarks(steps, choices) {
  * @returns {Promise<Preview>}
  */
 export async function previewOfWrites(records, signal, { past, moved, remark }) {
+  if (records.length === 0) throw new Error("There are no keys to write.");
   const steps = await plan(records, signal);
   const [different, added, unchanged] = Object.keys(TONES).map((name) =>
     steps.filter(({ state }) => state === name),

@@ -1,27 +1,21 @@
-// Reads a file to import, as etcdctl does.
+// Reads an export: one JSON object on each line. Files in any other format are left to `etcdctl import`.
 import { NO_LEASE } from "../etcd/leases.js";
-import { brief, encode, textOf } from "../text/bytes.js";
-import { Scanner } from "../text/scanner.js";
-import { keys, number } from "../text/units.js";
+import { brief, encode } from "../text/bytes.js";
+import { tokens } from "../text/formats.js";
+import { keys } from "../text/units.js";
 import { messageOf } from "../ui/dom.js";
-import { Decoder, Rounding, SETTLE, UNSETTLED, fromBase64, integerOf } from "./doubts.js";
 import { FORMAT } from "./file.js";
 
 const KEY_FIELDS = ["key", "key_base64", "value", "value_base64", "lease", "ttl"];
-const ETCD_FIELDS = ["key", "value", "lease", "create_revision", "mod_revision", "version"];
-const MAX_TTL = 9_000_000_000n;
-/** Of any list or object in a field but `kvs`. */
-const MAX_OTHER_LENGTH = 64 << 10;
+const MAX_TTL = 9_000_000_000;
+const OTHER_FILES = "The console reads only exports. For other files, use etcdctl import.";
 
 /** @typedef {Record<string, unknown>} Fields */
-/** @typedef {"line" | "array" | "kvs"} Place */
 
 /** @param {unknown} value */
 const given = (value) => value !== undefined && value !== null;
-/** @param {unknown} value */
-const isNumber = (value) => typeof value === "bigint" || typeof value === "number";
 
-/** @param {Uint8Array} bytes */
+/** Windows PowerShell redirects a program's output in UTF-16. @param {Uint8Array} bytes */
 function textOfFile(bytes) {
   const [a, b] = bytes;
   const label = a === 0xff && b === 0xfe ? "utf-16le" : a === 0xfe && b === 0xff ? "utf-16be" : "utf-8";
@@ -35,227 +29,123 @@ function textOfFile(bytes) {
   }
 }
 
+/** @param {string} line @returns {Fields} */
+function parse(line) {
+  const problem = "expected one JSON object on the line, without commas or comments.";
+  if (!line.startsWith("{")) throw new Error(problem);
+  try {
+    return JSON.parse(line);
+  } catch (cause) {
+    throw new Error(problem, { cause });
+  }
+}
+
 /** @param {Fields} fields @param {string[]} known */
 function allow(fields, known) {
   const unknown = Object.keys(fields).find((name) => !known.includes(name));
   if (unknown !== undefined) throw new Error(`the field "${unknown.slice(0, 50)}" is unknown.`);
 }
 
-/** @param {Fields} fields @param {string} name */
-function textIn(fields, name) {
-  const text = fields[name] ?? "";
-  if (typeof text !== "string" || /\p{Cs}/u.test(text))
-    throw new Error(`"${name}" is not a string of valid text.`);
-  return text;
+/** `undefined` unless `text` is base64, with or without its padding. @param {string} text */
+function fromBase64(text) {
+  try {
+    const bytes = atob(text);
+    return btoa(bytes).startsWith(text) ? bytes : undefined;
+  } catch {
+    return undefined;
+  }
 }
 
-/** @param {Fields} fields @param {string} name @param {Decoder} [decoder] */
-function bytesIn(fields, name, decoder) {
+/** The field `name` as text, or else the field `name_base64`. @param {Fields} fields @param {string} name */
+function bytesIn(fields, name) {
   const other = `${name}_base64`;
   if (given(fields[name]) === given(fields[other]))
-    throw new Error(`it needs either "${name}" or "${other}". ${UNSETTLED}`);
-  const text = textIn(fields, name);
-  if (given(fields[name])) return decoder ? decoder.decode(text, false) : encode(text);
-  const bytes = fromBase64(textIn(fields, other), false);
+    throw new Error(`it needs either "${name}" or "${other}".`);
+  const text = fields[name] ?? fields[other];
+  if (typeof text !== "string" || /\p{Cs}/u.test(text))
+    throw new Error(`"${name}" is not a string of valid text.`);
+  const bytes = given(fields[name]) ? encode(text) : fromBase64(text);
   if (bytes === undefined) throw new Error(`"${other}" is not base64.`);
   return bytes;
 }
 
-class Reader {
-  /** @type {Incoming[]} */
-  records = [];
-  /** @type {Bytes[]} */
+/** A lease ID in decimal. The file has it in hexadecimal, as a string. @param {unknown} hex */
+function leaseIn(hex) {
+  const [, sign, digits] = (typeof hex === "string" && hex.match(/^(-?)([\da-f]{1,16})$/i)) || [];
+  if (!digits) throw new Error('"lease" is not an ID in hex.');
+  return String(BigInt.asIntN(64, BigInt(`0x${digits}`) * (sign ? -1n : 1n)));
+}
+
+/** @param {Fields} fields @param {string} line @returns {Incoming} */
+function recordOf(fields, line) {
+  allow(fields, KEY_FIELDS);
+  const key = bytesIn(fields, "key");
+  const value = bytesIn(fields, "value");
+  const lease = leaseIn(fields.lease ?? "0");
+  const ttl = /^(-1|\d+)$/.test(String(fields.ttl ?? 0)) ? Number(fields.ttl ?? 0) : Infinity;
+  if (!key) throw new Error("the key is empty.");
+  if (ttl > MAX_TTL) throw new Error('"ttl" is not a number of seconds.');
+  if (lease === NO_LEASE && given(fields.ttl)) throw new Error('"ttl" needs a "lease".');
+  // `JSON.parse` silently keeps the last of two fields with one name.
+  if (tokens(line).filter((token) => token === ":").length > Object.keys(fields).length)
+    throw new Error("a field appears twice.");
+  return { key, value, lease, ttl };
+}
+
+/** What the lines have said so far. They may be in any order, and from several exports. */
+class Contents {
+  /** @type {Map<Bytes, Incoming>} */
+  records = new Map();
+  /** The prefix in each first line. @type {Bytes[]} */
   prefixes = [];
-  ends = 0;
+  lastLines = 0;
   /** The sum of the counts in last lines. @type {number | undefined} */
   announced;
-  /** Those of `get` in the open list, or else outside all lists. @type {Bytes[]} */
-  values = [];
-  keysOnly = false;
-  encodedKey = "";
-  /** @type {string[]} */
-  texts = [];
-  flagged = 0;
-  limited = false;
-  /** It has only pieces of etcd's or Consul's output. */
-  trimmed = false;
-  rounding = new Rounding();
-  /** Where the unfinished object began, or else the last one. */
-  line = 1;
 
-  /** @param {string} text @param {string} base64 @param {number} maxKeys */
-  constructor(text, base64, maxKeys) {
-    const stated = (name = "") => (base64 ? base64 === name || base64 === "both" : undefined);
-    this.json = new Scanner(text);
-    this.key = new Decoder("key", stated("keys"));
-    this.value = new Decoder("value", stated("values"));
-    this.maxKeys = maxKeys;
-  }
-
-  /** @param {Place} place */
-  node(place) {
-    const { json } = this;
-    json.peek();
-    const line = (this.line = json.line);
-    if (json.take("[")) {
-      const outer = this.values;
-      this.values = [];
-      json.items("]", () => this.node(place === "line" && !this.prefixes.length ? "array" : place));
-      return this.endList(outer);
-    }
-    if (!json.take("{")) json.fail("one object per line, without commas or comments");
-    /** @type {Fields} */
-    const fields = Object.create(null);
-    json.fields((name) => {
-      if (name in fields) throw new Error(`the field "${name.slice(0, 50)}" appears twice.`);
-      const end = json.at + MAX_OTHER_LENGTH;
-      const check = () => json.at > end && allow({ ...fields, [name]: null }, []);
-      fields[name] = name === "kvs" ? this.node("kvs") : json.value(check);
-      this.line = line;
-    });
-    const record = this.entry(fields, place);
-    if (!record) return;
-    this.texts.push(`${fields.key} ${fields.value}`);
-    const decoded =
-      record.key === fields.key && this.key.stated === undefined && fromBase64(record.key, true);
-    if (decoded && decoded.length !== 3 && textOf(decoded)) this.encodedKey ||= record.key.slice(0, 50);
-    if (this.records.push({ ...record, place: `Line ${line}` }) > this.maxKeys)
-      throw new Error(`the console imports up to ${keys(this.maxKeys)}. Use etcdctl import.`);
-  }
-
-  /** @param {Bytes[]} outer */
-  endList(outer) {
-    this.keysOnly ||= this.values.length > 0 && !this.values.some(Boolean);
-    this.values = outer;
-  }
-
-  /** @param {Fields} fields @param {Place} place @returns {Incoming | void} */
-  entry(fields, place) {
+  /** @param {string} line @param {string} place */
+  add(line, place) {
+    const fields = parse(line);
     if ("format" in fields) {
-      if (fields.format !== FORMAT || integerOf(fields.version) !== 1n)
+      if (fields.format !== FORMAT || Number(fields.version) !== 1)
         throw new Error(`this is not version 1 of ${FORMAT}.`);
       this.prefixes.push(given(fields.prefix ?? fields.prefix_base64) ? bytesIn(fields, "prefix") : "");
     } else if (fields.end === true) {
       allow(fields, ["end", "count"]);
-      this.ends++;
+      this.lastLines++;
       if (given(fields.count)) this.announced = (this.announced ?? 0) + Number(fields.count);
-    } else if ("header" in fields || "kvs" in fields) {
-      allow(fields, ["header", "kvs", "count", "more"]);
-      this.rounding.header(Object(fields.header));
-      this.trimmed ||= !given(fields.header);
-      this.limited = fields.more === true;
-    } else if (
-      place === "kvs" ||
-      "create_revision" in fields ||
-      "mod_revision" in fields ||
-      this.cut(fields)
-    ) {
-      allow(fields, ETCD_FIELDS);
-      this.trimmed ||= place !== "kvs";
-      const record = { ...this.pair(fields, true), lease: this.rounding.lease(fields.lease ?? 0n) };
-      this.values.push(record.value);
-      return record;
-    } else if ("flags" in fields) {
-      allow(fields, ["key", "flags", "value", "namespace", "partition"]);
-      if (!("value" in fields)) throw new Error('the field "value" is missing.');
-      this.trimmed ||= place !== "array";
-      this.flagged += Number(integerOf(fields.flags ?? 0n) !== 0n);
-      return { ...this.pair(fields, false), lease: NO_LEASE };
-    } else if (place === "array" && "value" in fields && this.value.stated === undefined) {
-      throw new Error(`in a JSON array, keys and values may be text or base64. ${SETTLE}`);
-    } else return this.exported(fields);
-  }
-
-  /** Whether jq has cut this from a key of `get -w json`. @param {Fields} fields */
-  cut(fields) {
-    const pair = Object.keys(fields).every((name) => /^(key|value)$/.test(name) || fields[name] === null);
-    const { stated } = this.value;
-    return stated !== undefined && ("version" in fields || isNumber(fields.lease) || (stated && pair));
-  }
-
-  /** A key of etcd or Consul. @param {Fields} fields @param {boolean} keyInBase64 */
-  pair(fields, keyInBase64) {
-    const key = this.key.decode(textIn(fields, "key"), keyInBase64);
-    return { key, value: this.value.decode(textIn(fields, "value"), true) };
-  }
-
-  /** @param {Fields} fields @returns {Incoming} */
-  exported(fields) {
-    if ("version" in fields || isNumber(fields.lease))
-      throw new Error(`an export has no "version" here, and its "lease" is in hex. ${UNSETTLED}`);
-    allow(fields, KEY_FIELDS);
-    const [, sign, digits] = String(fields.lease ?? "0").match(/^(-?)([\da-f]{1,16})$/i) ?? [];
-    if (!digits) throw new Error('"lease" is not an ID in hex.');
-    const lease = String(BigInt.asIntN(64, BigInt(`0x${digits}`) * (sign ? -1n : 1n)));
-    const ttl = integerOf(fields.ttl ?? 0n);
-    if (ttl === undefined || ttl < -1n || ttl > MAX_TTL) throw new Error('"ttl" is not a number of seconds.');
-    if (lease === NO_LEASE && given(fields.ttl)) throw new Error('"ttl" needs a "lease".');
-    const [key, value] = [this.key, this.value].map((each) =>
-      bytesIn(fields, each.name, this.prefixes.length > this.ends && !each.stated ? undefined : each),
-    );
-    return { key, value, lease, ttl: Number(ttl) };
-  }
-
-  /** Throws if the file as a whole is not valid. */
-  remarks() {
-    const { announced, encodedKey, records, texts } = this;
-    const headers = this.prefixes.length;
-    if (headers > this.ends)
-      throw new Error(`Line ${this.line}: the file is cut off here; the last line of the export is missing.`);
-    /** @param {"leftEncoded" | "decodedTwice"} doubt */
-    const fields = (doubt) =>
-      [this.key, this.value].flatMap((each) => (each[doubt] ? `${each.name}s` : [])).join(" and ");
-    const [encoded, twice] = [fields("leftEncoded"), fields("decodedTwice")];
-    if (twice && this.trimmed) throw new Error(`The ${twice} may be base64, or decoded already. ${SETTLE}`);
-    const typed = !twice && (this.key.typedIn || this.value.typedIn);
-    const garbled = !headers && texts.some((text) => text.includes("\ufffd"));
-    const left = encoded
-      ? `The ${encoded}${headers ? " outside the export" : ""}`
-      : encodedKey && `Keys such as "${encodedKey}"`;
-    const apart = headers || !encoded ? "Import those lines on their own. " : "";
-    this.endList([]);
-    if (this.keysOnly)
-      throw new Error("A response has no values, as with --keys-only. For empty values, use an export.");
-    return [
-      garbled && "The text may be garbled, as after jq's @base64d of binary values.",
-      !(headers && announced === records.length) &&
-        left &&
-        `${left} look like base64, but are read as text. ${apart}${SETTLE}`,
-      twice && `The ${twice} look like text, but are decoded as base64. ${SETTLE}`,
-      typed && `"${typed}" looks like text, but is decoded as base64. Encode it if you typed it in.`,
-      this.rounding.rounded.length && "The lease IDs are rounded, as by jq or JavaScript, and are not used.",
-      (announced ?? records.length) !== records.length &&
-        `The file was edited: its last line counts ${announced} keys, but it has ${records.length}.`,
-      this.limited && "The file was written with --limit, and lacks further keys.",
-      this.flagged && `etcd has no place for Consul's flags; ${number(this.flagged)} are dropped.`,
-    ];
+    } else {
+      const record = recordOf(fields, line);
+      if (this.records.has(record.key)) throw new Error(`the key ${brief(record.key)} is in the file twice.`);
+      this.records.set(record.key, { ...record, place });
+    }
   }
 }
 
 /**
- * Checks a file whole; an error names its line.
- * @param {Uint8Array} bytes @param {string} base64 As `--base64` of etcdctl; empty to go by the format. @param {number} maxKeys
+ * Checks a file whole; an error names its line. `prefixes` are those that its exports were made of.
+ * @param {Uint8Array} bytes @param {number} maxKeys
  */
-export function readFile(bytes, base64, maxKeys) {
-  const reader = new Reader(textOfFile(bytes), base64, maxKeys);
+export function readFile(bytes, maxKeys) {
+  const contents = new Contents();
+  let place = "";
+  for (const [at, text] of textOfFile(bytes).split("\n").entries()) {
+    // This also drops the byte order marks of concatenated files, and the Ctrl+Z that `copy` on Windows appends.
+    const line = text.trim();
+    if (line === "" || line === "\x1a") continue;
+    place = `Line ${at + 1}`;
+    try {
+      contents.add(line, place);
+    } catch (cause) {
+      throw new Error(`${place}: ${messageOf(cause)} ${OTHER_FILES}`, { cause });
+    }
+    if (contents.records.size > maxKeys)
+      throw new Error(`The console imports up to ${keys(maxKeys)}. Use etcdctl import.`);
+  }
   // An export that fails at once leaves such a file.
-  if (!reader.json.peek()) throw new Error("The file is empty.");
-  try {
-    while (reader.json.peek()) reader.node("line");
-  } catch (cause) {
-    throw new Error(`Line ${reader.line}: ${messageOf(cause)}`, { cause });
-  }
-  const remark = reader.remarks().filter(Boolean).join(" ");
-  // A rounded ID may be another lease's. A random one is that of no lease.
-  const randomId = () => String((crypto.getRandomValues(new BigUint64Array(1))[0] >> 1n) | 1n);
-  const unused = new Map(reader.rounding.rounded.map((id) => [id, randomId()]));
-  const [{ records, prefixes }, seen] = [reader, new Set()];
-  for (const record of records) {
-    const { key, place, lease } = record;
-    if (!key) throw new Error(`${place}: the key is empty.`);
-    if (seen.has(key)) throw new Error(`${place}: the key ${brief(key)} is in the file twice.`);
-    seen.add(key);
-    record.lease = unused.get(lease) ?? lease;
-  }
-  return { records, remark, prefix: new Set(prefixes).size === 1 ? prefixes[0] : "" };
+  if (!place) throw new Error("The file is empty.");
+  const { records, prefixes, lastLines, announced = records.size } = contents;
+  if (prefixes.length > lastLines)
+    throw new Error(`${place}: the file is cut off here; the last line of the export is missing.`);
+  const edited = `The file was edited: its last line counts ${announced} keys, but it has ${records.size}.`;
+  return { records: [...records.values()], prefixes, remark: announced === records.size ? "" : edited };
 }

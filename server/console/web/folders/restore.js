@@ -10,11 +10,10 @@ import { badge, code, div, facts, messageOf, note } from "../ui/dom.js";
 import { nameOf } from "./actions.js";
 import { NotAtomic, apply, differences, fitsOneTransaction, requireWritable } from "./plan.js";
 import { SHOWN_KEYS, TONES, previewed, sample, valueCell } from "./preview.js";
+import { LIMITS, divide, isReserved } from "./reserved.js";
 
 /** @import {Step} from "./plan.js" */
 
-/** The cluster's own limits, which only a restore of this prefix changes. */
-const LIMITS = "/oxetcd/limits/";
 /** In the order of the preview, which shows the losses first. @type {[Step["state"], string][]} */
 const ACTIONS = [
   ["surplus", "delete"],
@@ -24,9 +23,6 @@ const ACTIONS = [
 
 /** A prefix without a separator would include other folders: `/config` includes `/config-prod/`. @param {Bytes} prefix */
 export const mayRestore = (prefix) => /[/:.]$/.test(prefix) && mayWriteSome(prefix);
-
-/** @param {Bytes} key @param {Bytes} prefix The folder that is restored. */
-const isProtected = (key, prefix) => key.startsWith(LIMITS) && !prefix.startsWith(LIMITS);
 
 /** What it takes to return to `revision` from the present. @param {Bytes} prefix @param {number} revision @param {AbortSignal} signal */
 async function planRestore(prefix, revision, signal) {
@@ -39,7 +35,7 @@ async function planRestore(prefix, revision, signal) {
   for (const { key, before, after } of await differences(spans, revision, present.revision, signal)) {
     if ([before, after].some((entry) => entry && entry.lease !== NO_LEASE))
       skipped.push({ key, reason: "It has or had a lease, so it belongs to a running program." });
-    else if (isProtected(key, prefix))
+    else if (isReserved(key, prefix))
       skipped.push({ key, reason: `It is a limit of the cluster. Restore ${LIMITS} to change it.` });
     else {
       const state = !before ? "surplus" : after ? "different" : "new";
@@ -48,7 +44,7 @@ async function planRestore(prefix, revision, signal) {
   }
   // Deletions come last, so an interrupted restore leaves a renamed key twice rather than not at all.
   steps.sort((a, b) => Number(a.state === "surplus") - Number(b.state === "surplus"));
-  return { steps, skipped, undo: present.revision };
+  return { steps, skipped, undo: present.revision, isEmptyNow: present.keys === 0 };
 }
 
 /** @typedef {Awaited<ReturnType<typeof planRestore>>} Plan */
@@ -117,9 +113,11 @@ export function restoreFolder(prefix, revision) {
   return previewed({ title, verb: "Restore" }, async (signal) => {
     const [plan, time] = await Promise.all([planRestore(prefix, revision, signal), timeOf(revision)]);
     const { steps, skipped } = plan;
+    if (plan.isEmptyNow && steps.length + skipped.length === 0)
+      throw new Error(`There is no key in this folder, now or at revision ${number(revision)}.`);
     requireWritable(steps);
     const atomic = steps.length <= 1 || (!limited && fitsOneTransaction(steps));
-    const empties = steps.length > 0 && (await hadOnlyLeasedKeys(prefix, revision, signal));
+    const empties = steps.length > 0 && (await restoresNoKey(prefix, revision, plan, signal));
     /** @type {import("./preview.js").Preview["run"]} */
     const run = async (progress, signal) => {
       const advice = () => (undo ? ` To undo this, restore revision ${number(undo)}.` : "");
@@ -143,11 +141,15 @@ export function restoreFolder(prefix, revision) {
   });
 }
 
-/** @param {Bytes} prefix @param {number} revision @param {AbortSignal} signal */
-async function hadOnlyLeasedKeys(prefix, revision, signal) {
-  for await (const entries of scan(readableSpans(prefix), revision)) {
+/**
+ * Whether the folder had no key at `revision` but those that a restore leaves alone.
+ * @param {Bytes} prefix @param {number} revision @param {Plan} plan @param {AbortSignal} signal
+ */
+async function restoresNoKey(prefix, revision, plan, signal) {
+  const skipped = new Set(plan.skipped.map(({ key }) => key));
+  for await (const entries of scan(divide(prefix).own, revision)) {
     signal.throwIfAborted();
-    if (entries.some(({ key, lease }) => lease === NO_LEASE && !isProtected(key, prefix))) return false;
+    if (entries.some(({ key, lease }) => lease === NO_LEASE && !skipped.has(key))) return false;
   }
   return true;
 }

@@ -7,20 +7,7 @@ import { repeat, successive } from "../etcd/timing.js";
 import { Watch } from "../etcd/watch.js";
 import { brief } from "../text/bytes.js";
 import { duration, hexId, number, size } from "../text/units.js";
-import {
-  badge,
-  button,
-  code,
-  div,
-  facts,
-  fill,
-  h,
-  keepingFocus,
-  loading,
-  note,
-  polled,
-  tabs,
-} from "../ui/dom.js";
+import { badge, button, div, facts, fill, h, keepingFocus, loading, note, polled, tabs } from "../ui/dom.js";
 import { copy, destroy, edit, restore } from "./edit.js";
 import { History } from "./history.js";
 import { valueView } from "./value.js";
@@ -128,11 +115,12 @@ function actionsOf(key, current, page) {
 /** @param {Entry} entry @param {boolean} past @param {AbortSignal} signal */
 function factsOf({ value, version, created, modified, lease }, past, signal) {
   const left = async () => !reads.local && note(`${duration(await timeLeft(lease))} left`);
+  const link = h("a", { href: `#leases?find=${hexId(lease)}`, class: "mono" }, hexId(lease));
   return facts({
     Size: size(value.length),
     Version: number(version),
     Created: `rev ${number(created)}`,
     Modified: `rev ${number(modified)}`,
-    Lease: lease === "0" ? "none" : div("row", code(hexId(lease)), !past && polled(left, signal)),
+    Lease: lease === "0" ? "none" : div("row", link, !past && polled(left, signal)),
   });
 }

@@ -113,7 +113,7 @@ export async function restore({ key, value, modified, lease }, latest = { lease 
   const hint =
     current !== NO_LEASE && note((await timeLeft(current)) < 0 ? LEASE_ENDED : "The key keeps its lease.");
   const title = `Restore the value of revision ${number(modified)}?`;
-  const body = [write.element, write.lease.element, hint];
+  const body = [code(brief(key)), write.element, write.lease.element, hint];
   if (await ask({ title, verb: "Restore", wide: true }, body, () => write.save(key, value))) return key;
 }
 

@@ -1,5 +1,5 @@
 // Kubernetes objects. The member decodes them; the page only recognises them, so that a Secret stays hidden even if that fails.
-import { request } from "../etcd/gateway.js";
+import { request, session } from "../etcd/gateway.js";
 import { brief, toArray } from "../text/bytes.js";
 import { isJson } from "../text/formats.js";
 import { size } from "../text/units.js";
@@ -10,8 +10,13 @@ const ENCRYPTED = "k8s:enc:";
 const CBOR = "\xd9\xd9\xf7";
 const HIDDEN = "# The data of this Secret is hidden.";
 
-/** History shows each version twice. @type {Map<Bytes, Wire.Decoded>} */
-const recent = new Map();
+/** The user's last results, because History shows each version twice. @returns {Map<Bytes, Wire.Decoded>} */
+function recentResults() {
+  const kept = session.kept.get("decoded");
+  const recent = kept instanceof Map ? kept : new Map();
+  session.kept.set("decoded", recent);
+  return recent;
+}
 
 /** The kind in the envelope of protobuf: field 2 of field 1, after `apiVersion`. @param {Bytes} value */
 function kindOf(value) {
@@ -48,6 +53,7 @@ export function summary(value, limit = 120) {
 
 /** @param {Bytes} value @returns {Promise<Wire.Decoded>} */
 async function ask(value) {
+  const recent = recentResults();
   const known = recent.get(value);
   if (known) return known;
   const result = await (await request("console/decode", { method: "POST", body: toArray(value) })).json();

@@ -1,10 +1,12 @@
 // Shows a value in a chosen format, one bounded part at a time.
-import { escaped, textOf, toArray } from "../text/bytes.js";
+import { characterStart, escaped, textOf, toArray } from "../text/bytes.js";
 import { hexDump, isJson, jsonAsYaml, prettyJson } from "../text/formats.js";
 import { button, div, download, fill, h, loading, note, tabs } from "../ui/dom.js";
 import { decode, isKubernetes } from "./kubernetes.js";
 
 const PART_LENGTH = 16_384;
+/** Any number of accents can follow a letter, and a part must stay small. */
+const MAX_GRAPHEME_LENGTH = 100;
 /** A name, a string or a literal of JSON or YAML. */
 const TOKEN =
   /((?:"[^"\n]{0,200}"|\b[\w./-]{1,200})(?=:\s))|("(?:[^"\\\n]|\\.)*"?)|((?<=\s)(?:-?\d[\d.e+-]*|true|false|null)(?=,?$))/m;
@@ -15,6 +17,12 @@ function highlight(text) {
   return text
     .split(TOKEN)
     .map((part, at) => (part && at % 4 ? h("span", { class: classes[at % 4] }, part) : part));
+}
+
+/** The offset at or just before `at` where `text` can be cut without splitting a character. @param {string} text @param {number} at */
+function graphemeStart(text, at) {
+  const start = new Intl.Segmenter().segment(text).containing(at)?.index ?? at;
+  return at - start < MAX_GRAPHEME_LENGTH ? start : at;
 }
 
 /** What the user chose; the caller keeps it across updates. @typedef {{format: string, page: number, revealed?: boolean}} Position */
@@ -59,10 +67,16 @@ function formatted(value, position, { yaml, hidden, toggle } = {}) {
     shownYaml = source;
     const parts = Math.max(1, Math.ceil(source.length / PART_LENGTH));
     const label = note();
+    const isText = text !== undefined || Boolean(yaml && format === "YAML");
+    const startOf = (page = 0) => {
+      const at = page * PART_LENGTH;
+      if (format === "Hex") return at;
+      return isText ? graphemeStart(source, at) : characterStart(source, at);
+    };
     const turn = (by = 0) => {
       position.page = (Math.min(position.page, parts - 1) + by + parts) % parts;
-      const offset = position.page * PART_LENGTH;
-      const part = source.slice(offset, offset + PART_LENGTH);
+      const offset = startOf(position.page);
+      const part = source.slice(offset, startOf(position.page + 1));
       if (format === "Hex") fill(output, hexDump(part, offset));
       else fill(output, structured ? highlight(part) : text === undefined ? escaped(part) : part);
       fill(label, `Part ${position.page + 1} of ${parts}`);

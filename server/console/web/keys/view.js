@@ -1,4 +1,5 @@
 // The page of keys: search and tree beside the open key. Its state is in the URL, so it can be linked to.
+import { setAddress } from "../access/address.js";
 import { range } from "../etcd/kv.js";
 import { FORBIDDEN_PREFIX, loadRights, mayReadAll, mayWriteSome, readableSpans } from "../etcd/rights.js";
 import { keySpan } from "../etcd/spans.js";
@@ -198,7 +199,7 @@ class KeysPage {
     if (this.mode.value !== "Prefix") params.set("by", this.mode.value);
     if (this.separator.value !== "/") params.set("separator", this.separator.value);
     const hash = params.size ? `#keys?${params}` : "#keys";
-    if (!this.signal.aborted && hash !== location.hash) history[how](null, "", hash);
+    if (!this.signal.aborted && hash !== location.hash) setAddress(how, hash);
   }
 }
 
@@ -219,7 +220,10 @@ function describePast(revision) {
     const time = await timeOf(revision);
     element.append(time ? `, at ${localTime(time)}.` : ", whose time is unknown.");
   };
-  if (probe) describe().catch((error) => element.append(` ${messageOf(error)}`));
+  const retry = button("Retry", () => attempt(), "retry");
+  const attempt = () =>
+    describe().catch((error) => fill(element, `Revision ${number(revision)}. ${messageOf(error)} `, retry));
+  if (probe) attempt();
   return element;
 }
 

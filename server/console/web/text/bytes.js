@@ -50,9 +50,16 @@ export function escaped(bytes) {
 export const unescaped = (text) =>
   encode(text).replace(/\\x([\da-fA-F]{2})/g, (_, hex) => String.fromCharCode(parseInt(hex, 16)));
 
+/** The offset at or just before `at` where `bytes` can be cut without splitting UTF-8. @param {Bytes} bytes @param {number} at */
+export function characterStart(bytes, at) {
+  const from = Math.max(0, at - 3);
+  const split = /[\xc2-\xf4][\x80-\xbf]+$/.exec(bytes.slice(from, at + 1));
+  return split && at < bytes.length ? from + split.index : at;
+}
+
 /** `escaped`, cut to a length that is cheap to lay out. @param {Bytes} bytes */
 export const brief = (bytes, limit = 300) =>
-  escaped(bytes.slice(0, limit)) + (bytes.length > limit ? "…" : "");
+  escaped(bytes.slice(0, characterStart(bytes, limit))) + (bytes.length > limit ? "…" : "");
 
 /** The name of a user or a role, in which outer spaces are visible. @param {string} name */
 export const visibleName = (name) => escaped(encode(name));

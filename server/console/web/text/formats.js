@@ -4,8 +4,8 @@ import { hexByte } from "./bytes.js";
 /** Deeper levels are not indented further, which keeps the output linear in the input. */
 const MAX_DEPTH = 32;
 
-/** @param {string} json */
-const tokens = (json) =>
+/** The strings, literals and punctuation of valid JSON. @param {string} json */
+export const tokens = (json) =>
   json.match(/"[^"\\]*(?:\\.[^"\\]*)*"|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s{}[\],:]+/gs) ?? [];
 
 /** @param {number} depth */

@@ -21,11 +21,29 @@ export function duration(seconds = 0) {
   return s >= 60 ? `${Math.floor(s / 60)} min ${s % 60} s` : `${s} s`;
 }
 
-/** A date and time in the browser's zone. @param {number} [time] In Unix milliseconds. */
+/**
+ * A date and time in the browser's zone. It is rounded up to a second, as in etcdctl history, so that the state at
+ * the time shown for a change includes that change.
+ * @param {number} [time] In Unix milliseconds.
+ */
 export function localTime(time) {
   if (time === undefined) return "unknown";
-  const shifted = new Date(time - new Date(time).getTimezoneOffset() * 60_000);
+  const rounded = Math.ceil(time / 1000) * 1000;
+  const shifted = new Date(rounded - new Date(rounded).getTimezoneOffset() * 60_000);
   return shifted.toISOString().slice(0, 19).replace("T", " ");
+}
+
+/** The Unix milliseconds of a date and time in the browser's zone. @param {string} text As in `2030-01-31T09:14`. */
+export function parseLocalTime(text) {
+  const time = new Date(text).getTime();
+  const isShownAsText = (minutes = 0) =>
+    localTime(time + minutes * 60_000).startsWith(text.replace("T", " "));
+  // `Date` moves a time that the clocks have skipped, and takes the first of two that read the same.
+  if (!isShownAsText() || [30, 60, 120].some(isShownAsText))
+    throw new Error(
+      "The clocks were changed then, so that time occurred twice or never. Choose a change from the list.",
+    );
+  return time;
 }
 
 export const timeZone = () => Intl.DateTimeFormat().resolvedOptions().timeZone;

@@ -8,11 +8,21 @@ const TOAST_MS = 5000;
 /** @param {Child} child @returns {(Node | string)[]} */
 const flatten = (child) => (Array.isArray(child) ? child.flatMap(flatten) : child ? [child] : []);
 
-/** @param {HTMLElement} element @param {() => void} change */
+/**
+ * Changes the content of `element`. If that removes the focused control, the focus goes to its successor.
+ * @param {HTMLElement} element @param {() => void} change
+ */
 export function keepingFocus(element, change) {
-  const focused = element.contains(document.activeElement);
+  const focused = document.activeElement;
+  const hadFocus = element.contains(focused);
   change();
-  if (focused) catchFocus(element);
+  if (!focused || !hadFocus) return;
+  const equal = focused.isConnected
+    ? []
+    : [...element.querySelectorAll(focused.localName)].filter((each) => each.isEqualNode(focused));
+  // One of several equal buttons might act on another row.
+  if (equal.length === 1 && equal[0] instanceof HTMLElement) equal[0].focus({ preventScroll: true });
+  catchFocus(element);
 }
 
 /** Takes the focus if its holder is gone. @param {HTMLElement} element */
