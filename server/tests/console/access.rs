@@ -1,7 +1,7 @@
 //! Users and roles, login, and refusal.
 
 use crate::console::{Outcome, browser::Browser, member::Member};
-use etcd_client::{Client, ConnectOptions, Permission};
+use etcd_client::{Client, ConnectOptions, Permission, UserAddOptions};
 
 #[tokio::test]
 #[ignore = "full tier"]
@@ -171,4 +171,23 @@ async fn forbidden_keys_are_not_shown_as_absent() -> Outcome {
     member.client.user_revoke_role("anna", "dev").await?;
     page.sees("main", FORBIDDEN).await?;
     page.holds("!window.seen.includes('rpc error')").await
+}
+
+#[tokio::test]
+#[ignore = "full tier"]
+async fn forms_for_users_say_what_has_happened() -> Outcome {
+    let Some(page) = Browser::start().await? else { return Ok(()) };
+    let mut member = Member::start(&["--bcrypt-cost=4"]).await?;
+    member.client.user_add("batch", "", Some(UserAddOptions::new().with_no_pwd())).await?;
+    member.enable_auth().await?;
+    page.open(&member.url, "users").await?;
+    page.log_in("root", "p").await?;
+    page.sees("table", "anna dev× Grant role Password Delete batch certificate only Grant role Delete")
+        .await?;
+    page.dialog("Password", &[("Password", "new"), ("Repeat the password", "new")]).await?;
+    page.sees(".toast", "The password of anna was changed.").await?;
+    page.click("Grant permission").await?;
+    page.click("range").await?;
+    page.submit(&[("Key", "/z"), ("End of the range, excluded", "/a")]).await?;
+    page.sees("dialog .problem", "The end of the range must come after its first key.").await
 }

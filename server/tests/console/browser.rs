@@ -101,6 +101,11 @@ impl Browser {
         self.client.execute(&format!("return {expression}"), vec![]).await
     }
 
+    /// Emulates what WebDriver cannot, such as a time zone or a phone's screen.
+    pub(crate) async fn devtools(&self, command: &str, parameters: Value) -> Outcome {
+        self.client.run("goog/cdp/execute", json!({ "cmd": command, "params": parameters })).await
+    }
+
     /// The visible text of all elements that match `css`, with white space collapsed.
     pub(crate) async fn text(&self, css: &str) -> Outcome<String> {
         let text = self

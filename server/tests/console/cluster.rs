@@ -182,7 +182,9 @@ async fn a_lost_quorum_is_shown_before_the_login() -> Outcome {
     page.sees("header .release", concat!("oxetcd ", env!("CARGO_PKG_VERSION"))).await?;
     // One of two members is no quorum.
     root.member_add([free_url()], None).await?;
-    page.sees(".banner.critical", "No quorum: this member has no leader, so you cannot log in").await
+    page.sees(".banner.critical", "No quorum: this member has no leader, so you cannot log in").await?;
+    page.submit(&[("User", "root"), ("Password", "r")]).await?;
+    page.sees("dialog .problem", "A login needs a quorum").await
 }
 
 #[tokio::test]

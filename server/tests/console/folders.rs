@@ -69,10 +69,9 @@ async fn an_export_is_imported_byte_for_byte() -> Outcome {
 
 #[tokio::test]
 #[ignore = "full tier"]
-async fn other_formats_are_read_and_bad_files_change_nothing() -> Outcome {
+async fn bad_files_change_nothing() -> Outcome {
     let Some(page) = Browser::start().await? else { return Ok(()) };
     let member = Member::start(&["--max-request-bytes=1000"]).await?;
-    member.put_leased("held", "", 9_007_199_254_740_993).await?;
     page.open(&member.url, "keys?folder=").await?;
     page.click("Import").await?;
     let good = r#"{"key":"a","value":"1"}"#;
@@ -82,6 +81,7 @@ async fn other_formats_are_read_and_bad_files_change_nothing() -> Outcome {
         (br#"{"key":"b","value":"\ud800"}"#, r#"Line 2: "value" is not a string of valid text"#),
         (b"{\"key\":\"b\",\"value\":\"\xe9\"}", "Line 2: the text is not valid UTF-8"),
         (good.as_bytes(), "Line 2: the key a is in the file twice"),
+        (br#"{"header":{},"kvs":[{"key":"ZQ=="}]}"#, "For other files, use etcdctl import."),
     ] {
         page.upload("File", &[good.as_bytes(), second].join(&b'\n')).await?;
         page.submit(&[]).await?;
@@ -91,9 +91,6 @@ async fn other_formats_are_read_and_bad_files_change_nothing() -> Outcome {
         .await?;
     page.submit(&[]).await?;
     page.sees("dialog .problem", "Line 2: the file is cut off").await?;
-    page.upload("File", b"{\n\"key\": \"a\",\n\"value\": \"\"\n}\n{\n\"key\": \"b\"\n").await?;
-    page.submit(&[]).await?;
-    page.sees("dialog .problem", "Line 5: ").await?;
     page.upload("File", b"\r\n").await?;
     page.submit(&[]).await?;
     page.sees("dialog .problem", "The file is empty").await?;
@@ -102,18 +99,7 @@ async fn other_formats_are_read_and_bad_files_change_nothing() -> Outcome {
     page.submit(&[]).await?;
     page.sees("dialog .problem", "Stopped before z, with 0 of 2 keys done").await?;
     page.click("Cancel").await?;
-    assert_eq!(member.folder("").await?.len(), 1);
-
-    let etcdctl =
-        r#"{"header":{"revision":2},"kvs":[{"key":"ZQ==","value":"MQ==","lease":9007199254740993}]}"#;
-    let consul = "\u{feff}[\n\t{\"key\": \"c\", \"flags\": 0, \"value\": \"Mg==\"}\n]\n";
-    for file in [etcdctl, consul] {
-        preview_import(&page, file.as_bytes()).await?;
-        page.submit(&[]).await?;
-        page.sees_no("dialog", "Import").await?;
-    }
-    assert_eq!((member.get("e").await?, member.get("c").await?), (Some("1".into()), Some("2".into())));
-    assert_eq!(member.lease_of("e").await?, Some(9_007_199_254_740_993));
+    assert_eq!(member.folder("").await?, []);
     Ok(())
 }
 
@@ -127,9 +113,9 @@ async fn import_detects_lease_only_differences() -> Outcome {
     member.put_leased("moved", "v", 8).await?;
     page.open(&member.url, "keys?folder=").await?;
     let leased = |key| serde_json::json!({"key": key, "value": "v", "lease": "7", "ttl": 9000});
-    // Partly indented, and ended as by `copy` on Windows.
+    // Ended as by `copy` on Windows.
     let file =
-        format!("{{\"key\":\"config\",\"value\":\"v\"}}\n{:#}\n{}\n\x1a", leased("lock"), leased("moved"));
+        format!("{{\"key\":\"config\",\"value\":\"v\"}}\n{}\n{}\n\x1a", leased("lock"), leased("moved"));
     preview_import(&page, file.as_bytes()).await?;
     page.sees("dialog", "New 0 Different 2 Unchanged 1").await?;
     page.sees("dialog", "Only the lease differs").await?;
@@ -227,4 +213,57 @@ async fn a_folders_name_keeps_its_separator_and_its_script() -> Outcome {
     assert_eq!(member.folder("").await?, [("/市场/a".into(), "1".into())]);
     page.dialog("Export", &[]).await?;
     page.downloaded("市场-3.jsonl").await.map(drop)
+}
+
+#[tokio::test]
+#[ignore = "full tier"]
+async fn an_import_asks_for_a_prefix_that_it_cannot_tell() -> Outcome {
+    let Some(page) = Browser::start().await? else { return Ok(()) };
+    let member = Member::start(&[]).await?;
+    let line = r#"{"key":"/c2/a","value":"1"}"#;
+    let export = |prefix| {
+        format!(
+            "{{\"format\":\"oxetcd-export\",\"version\":1,\"prefix\":\"{prefix}\"}}\n{line}\n{{\"end\":true}}"
+        )
+    };
+    page.open(&member.url, "keys?folder=/c1/").await?;
+    // With each of these files, the key would otherwise become `/c1//c2/a` or `/c1//a`.
+    for file in [export(""), export("/c2"), line.to_owned()] {
+        page.click("Import").await?;
+        page.upload("File", file.as_bytes()).await?;
+        page.sees("dialog", "The file has 1 key.").await?;
+        page.submit(&[]).await?;
+        page.sees("dialog .problem", "Enter the prefix to replace").await?;
+        assert_eq!(page.text("dialog").await?.contains("read as text"), file == line);
+        page.submit(&[("Replace the prefix", "/c2/")]).await?;
+        page.sees("dialog .sample", "Value /c1/a new").await?;
+        page.click("Cancel").await?;
+    }
+    Ok(())
+}
+
+#[tokio::test]
+#[ignore = "full tier"]
+async fn actions_on_no_keys_report_no_success() -> Outcome {
+    let Some(page) = Browser::start().await? else { return Ok(()) };
+    let member = Member::start(&[]).await?;
+    page.open(&member.url, "keys?folder=a/").await?;
+    page.click("Rename").await?;
+    page.submit(&[("New prefix", "b/")]).await?;
+    page.sees("dialog .problem", "There are no keys to write.").await?;
+    page.click("Cancel").await?;
+    page.click("Delete").await?;
+    page.sees("dialog .problem", "The folder has no keys to delete.").await?;
+
+    member.put("a/only", "").await?;
+    page.submit(&[]).await?;
+    page.sees("dialog", "This is a new preview.").await?;
+    member.delete("a/only").await?;
+    page.submit(&[]).await?;
+    page.sees("dialog .problem", "Another client has deleted the keys").await?;
+    page.click("Cancel").await?;
+
+    page.click("Recently deleted").await?;
+    page.click("Undo revision 3").await?;
+    page.sees("dialog", "Restore the value of revision 2? a/only").await
 }

@@ -192,3 +192,25 @@ async fn a_keys_history_crosses_deletions_and_shows_what_differs() -> Outcome {
     page.open(&member.url, "keys?revision=99").await?;
     page.sees(".keys > .banner", "Revision 99. That revision does not exist yet.").await
 }
+
+#[tokio::test]
+#[ignore = "full tier"]
+async fn a_folder_that_has_gone_quiet_lists_its_last_changes_and_keeps_the_focus() -> Outcome {
+    let Some(page) = Browser::start().await? else { return Ok(()) };
+    let member = Member::start(&["--unsafe-no-fsync"]).await?;
+    // The list stops replaying after 2,000 changes. By then, the folder has none in the later half of the history.
+    for (key, count) in [("a/hot", 2100), ("elsewhere", 2400)] {
+        stream::iter(0..count).map(|_| member.put(key, "")).buffer_unordered(50).try_collect::<()>().await?;
+    }
+    page.open(&member.url, "keys?folder=a/").await?;
+    page.click("History").await?;
+    page.sees(".changes", "2,101 updated a/hot").await?;
+    page.sees(".detail", "Since revision 2,002, newest first.").await?;
+
+    let title = "Restore the folder to revision 2099";
+    page.eval(&format!("document.querySelector('[title={title:?}]').focus()")).await?;
+    member.put("a/new", "").await?;
+    page.sees(".changes", "created a/new").await?;
+    assert_eq!(page.eval("document.activeElement.title").await?, title);
+    Ok(())
+}

@@ -161,10 +161,11 @@ async fn live_changes_survive_a_pause_a_hidden_tab_and_a_killed_member() -> Outc
     assert_eq!(page.text(".feed").await?, "");
     member.client.kv_client().compact(4, None).await?;
     page.eval("window.paused = Date.now()").await?;
-    page.holds("Date.now() > paused + 1000").await?;
+    page.holds("Date.now() > paused + 4000").await?;
     page.click("Resume").await?;
     page.sees(".feed", "in/1").await?;
-    page.holds("new Date(document.querySelector('.feed time').title) <= paused").await?;
+    // The member's times may be two seconds late, and are rounded up.
+    page.holds("new Date(document.querySelector('.feed time').title) <= paused + 3000").await?;
     // The watch was connected while the revisions that are now compacted passed, so it has missed nothing.
     page.holds("Date.now() > paused + 5000").await?;
     page.hide().await?;
@@ -264,4 +265,28 @@ async fn the_tree_shows_a_linked_key_and_notices_replaced_keys() -> Outcome {
     page.client.set_window_size(1000, 800).await?;
     page.eval("document.querySelector('.settings').style.fontSize = '24px'").await?;
     page.holds("document.querySelector('.settings [type=number]').offsetWidth > 120").await
+}
+
+#[tokio::test]
+#[ignore = "full tier"]
+async fn live_resumes_with_its_prefix_and_the_true_times() -> Outcome {
+    let Some(page) = Browser::start().await? else { return Ok(()) };
+    let member = Member::start(&[]).await?;
+    page.open(&member.url, "live?prefix=in/").await?;
+    page.sees("main", "Watching").await?;
+    member.put("in/seen", "").await?;
+    page.sees(".feed", "in/seen").await?;
+    page.click("Users").await?;
+    page.sees("main", "No users.").await?;
+    member.put("in/missed", "").await?;
+    member.put("out", "").await?;
+    page.eval("window.written = Date.now()").await?;
+    page.holds("Date.now() > written + 5000").await?;
+    page.click("Live").await?;
+    page.sees(".feed a", "in/missed in/seen").await?;
+    assert_eq!(page.eval("document.querySelector('main input').value").await?, "in/");
+    // The member's times may be two seconds late, and are rounded up.
+    let is_late = "new Date(document.querySelector('.feed time').title) > written + 3000";
+    assert_eq!(page.eval(is_late).await?, false);
+    Ok(())
 }

@@ -80,3 +80,24 @@ async fn leases_and_locks_are_found_among_many() -> Outcome {
     assert!(!page.text("main").await?.contains("Revoke"));
     Ok(())
 }
+
+#[tokio::test]
+#[ignore = "full tier"]
+async fn a_user_who_may_not_list_leases_finds_its_own() -> Outcome {
+    let Some(page) = Browser::start().await? else { return Ok(()) };
+    let mut member = Member::start(&["--bcrypt-cost=4"]).await?;
+    member.put_leased("mine/job/a1", "", 0xa1).await?;
+    member.put_leased("theirs/job/b2", "", 0xb2).await?;
+    member.enable_auth().await?;
+    page.open(&member.url, "leases").await?;
+    page.log_in("anna", "p").await?;
+    page.sees("table", "mine/job a1 empty").await?;
+    page.sees("main", "This page shows those of the keys that you may read.").await?;
+    assert!(!page.text("main").await?.contains("b2"));
+
+    // A key links to its lease.
+    page.click("mine/job/a1").await?;
+    page.sees("dl", "Lease a1").await?;
+    page.eval("document.querySelector('dl a').click()").await?;
+    page.sees("table", "mine/job/a1 Renew Revoke").await
+}

@@ -42,7 +42,7 @@ async fn the_page_follows_a_leader_change_and_a_lost_quorum() -> Outcome {
     assert!(!page.text("main").await?.contains("missing"));
 
     other.server.process().signal(Signal::STOP);
-    page.sees(".stale", "No quorum").await?;
+    page.sees(".stale", "Run etcdctl doctor. Other members: m").await?;
     page.click("Users").await?;
     page.sees("main .problem", "only with a quorum").await?;
     other.server.process().signal(Signal::CONT);
@@ -56,7 +56,10 @@ async fn the_page_follows_a_leader_change_and_a_lost_quorum() -> Outcome {
     } else {
         (other, own)
     };
-    page.open(&leading.url, "cluster").await?;
+    page.open(&leading.url, "clients").await?;
+    page.holds(&format!("!!document.querySelector('main a[href=\"{}/console/#clients\"]')", following.url))
+        .await?;
+    page.click("Cluster").await?;
     page.sees("table", "unreachable").await?;
     page.sees("table", "Make leader").await?;
     assert_eq!(page.text("td button").await?, "Make leader");

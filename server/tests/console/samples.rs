@@ -1,10 +1,12 @@
-//! Files to import, as programs write them and people change them, with what they mean.
+//! Files to import, as programs write them and people change them, with what they mean. Plain exports are in
+//! `rules/cases.rs`.
 
+use crate::console::Outcome;
 use Expected::{Read, Refused, Warned};
 
 type Pairs = &'static [(&'static str, &'static [u8])];
 /// Parts of a message, in lower case.
-type Words = &'static [&'static str];
+pub(crate) type Words = &'static [&'static str];
 
 #[derive(Clone, Copy)]
 pub(crate) enum Expected {
@@ -20,11 +22,65 @@ pub(crate) struct Sample {
     pub(crate) expected: Expected,
 }
 
-const APP: Pairs = &[("/app/db/name", b"shop"), ("/app/db/port", b"5432")];
-const FIRST: &str = r#"{"format":"oxetcd-export","version":1,"revision":7,"prefix":"/app/"}"#;
-const NAME: &str = r#"{"key":"/app/db/name","value":"shop"}"#;
-const PORT: &str = r#"{"key":"/app/db/port","value":"5432"}"#;
-const LAST: &str = r#"{"end":true,"count":2}"#;
+/// A key and its value.
+pub(crate) type Pair = (Vec<u8>, Vec<u8>);
+
+/// The result of parsing a file.
+pub(crate) struct Reading {
+    /// `None` if the file was refused.
+    pub(crate) pairs: Option<Vec<Pair>>,
+    /// The parser's warnings or error.
+    pub(crate) message: String,
+}
+
+impl Sample {
+    /// The file as Unix, PowerShell 7, Notepad and Windows PowerShell save it.
+    pub(crate) fn saved(&self) -> [Vec<u8>; 4] {
+        let windows = format!("{}\r\n", self.text.replace('\n', "\r\n"));
+        let marked = format!("\u{feff}{windows}");
+        let utf16 = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        [self.text.clone().into(), windows.into(), marked.into(), utf16]
+    }
+
+    /// Checks the readings of the files that [`Sample::saved`] returns.
+    pub(crate) fn judge(&self, readings: &[Reading]) -> Outcome {
+        let Sample { text, base64, expected } = self;
+        let (pairs, words) = match *expected {
+            Read(pairs) => (Some(pairs), &[][..]),
+            Warned(pairs, words) => (Some(pairs), words),
+            Refused(words) => (None, words),
+        };
+        let expected =
+            pairs.map(|pairs| described(pairs.iter().map(|(key, value)| (key.as_bytes(), *value))));
+        for (way, Reading { pairs, message }) in readings.iter().enumerate() {
+            let found =
+                pairs.as_ref().map(|pairs| described(pairs.iter().map(|(key, value)| (&**key, &**value))));
+            let has_words = words.iter().all(|word| message.to_lowercase().contains(word));
+            if found != expected || !has_words || message.is_empty() != words.is_empty() {
+                return Err(format!(
+                    "{text:.600}\nsaved in way {way}, with base64 {base64:?}, should give {expected:?} and {words:?}, \
+                     but gives {found:?} and {message:?}"
+                )
+                .into());
+            }
+        }
+        Ok(())
+    }
+}
+
+/// `KEY=VALUE` of each key, sorted, as ASCII with escapes.
+fn described<'a>(pairs: impl Iterator<Item = (&'a [u8], &'a [u8])>) -> Vec<String> {
+    let mut lines: Vec<_> =
+        pairs.map(|(key, value)| format!("{}={}", key.escape_ascii(), value.escape_ascii())).collect();
+    lines.sort();
+    lines
+}
+
+pub(crate) const APP: Pairs = &[("/app/db/name", b"shop"), ("/app/db/port", b"5432")];
+pub(crate) const FIRST: &str = r#"{"format":"oxetcd-export","version":1,"revision":7,"prefix":"/app/"}"#;
+pub(crate) const NAME: &str = r#"{"key":"/app/db/name","value":"shop"}"#;
+pub(crate) const PORT: &str = r#"{"key":"/app/db/port","value":"5432"}"#;
+pub(crate) const LAST: &str = r#"{"end":true,"count":2}"#;
 const HEADER: &str = r#""header":{"cluster_id":14841639068965178418,"member_id":10276657743932975437}"#;
 const ROUNDED_HEADER: &str =
     r#""header":{"cluster_id":14841639068965180000,"member_id":10276657743932975000}"#;
@@ -34,7 +90,7 @@ const BASE64_KEYS: [&str; 2] = ["L2FwcC9kYi9uYW1l", "L2FwcC9kYi9wb3J0"];
 const TEXT_VALUES: [&str; 2] = ["shop", "5432"];
 const BASE64_VALUES: [&str; 2] = ["c2hvcA==", "NTQzMg=="];
 
-fn sample(text: impl Into<String>, expected: Expected) -> Sample {
+pub(crate) fn sample(text: impl Into<String>, expected: Expected) -> Sample {
     stated("", text, expected)
 }
 
@@ -55,70 +111,23 @@ fn array(objects: &[String]) -> String {
     format!("[\n{}\n]", objects.join(",\n"))
 }
 
-pub(crate) fn all() -> Vec<Sample> {
-    [
-        exports(),
-        bad_lines(),
-        other_formats(),
-        encodings(),
-        keys_only(),
-        appended(),
-        typed_in(),
-        garbled(),
-        leases(),
-    ]
-    .into_iter()
-    .flatten()
-    .collect()
+/// Files that are not exports, which only etcdctl reads.
+pub(crate) fn foreign() -> Vec<Sample> {
+    [reformatted(), other_formats(), keys_only(), typed_in(), leases()].into_iter().flatten().collect()
 }
 
-fn exports() -> Vec<Sample> {
-    let one = LAST.replace('2', "1");
-    let secret = r#"{"key":"YQ==","value":"c2hvcA=="}"#;
-    let bytes = r#"{"key_base64":"YQ","value_base64":"/wA=","lease":"-00000000000000a","ttl":"60"}
-                   {"key":"b","value":"é\r\n\ud83d\ude00\"\\","lease":null,"ttl":null}"#;
+/// Files whose encoding is in doubt. Some of them cannot be told from the key lines of an export.
+pub(crate) fn doubtful() -> Vec<Sample> {
+    [encodings(), appended(), garbled()].into_iter().flatten().collect()
+}
+
+/// Exports that no longer have one object on each line.
+fn reformatted() -> Vec<Sample> {
     vec![
-        sample([FIRST, NAME, PORT, LAST].join("\n"), Read(APP)),
-        sample([LAST, FIRST, NAME, PORT].join("\n"), Read(APP)),
-        sample([PORT, NAME, FIRST, LAST].join("\n"), Read(APP)),
-        sample([&one, &one, FIRST, FIRST, NAME, PORT].join("\n"), Read(APP)),
-        sample([FIRST, NAME, &one, &format!("\u{feff}{FIRST}"), PORT, &one, "\x1a"].join("\n"), Read(APP)),
         sample([FIRST, NAME, PORT, LAST].concat(), Read(APP)),
+        sample([FIRST, NAME, PORT, LAST].join("\n").replace(',', ",\n\t"), Read(APP)),
         sample(format!("[{FIRST},{NAME},{PORT},{LAST}]").replace(',', ",\n\t"), Read(APP)),
-        sample([NAME, "", PORT].join("\n"), Read(APP)),
-        sample([&FIRST.replace('}', r#","later":{"a":[1]}}"#), NAME, PORT, LAST].join("\n"), Read(APP)),
-        sample(bytes, Read(&[("a", b"\xff\0"), ("b", b"\xc3\xa9\r\n\xf0\x9f\x98\x80\"\\")])),
-        sample([FIRST, secret, &one].join("\n"), Read(&[("YQ==", b"c2hvcA==")])),
-        sample([FIRST, NAME, PORT, &one].join("\n"), Warned(APP, &["edited"])),
-        sample([FIRST, NAME, PORT].join("\n"), Refused(&["line 3", "last line"])),
-        sample([FIRST, NAME, FIRST, PORT, &one].join("\n"), Refused(&["last line"])),
-        sample(" ", Refused(&["empty"])),
     ]
-}
-
-fn bad_lines() -> Vec<Sample> {
-    let list = format!(r#"{{"apiVersion":"v1","items":[{}0]}}"#, "{},".repeat(22_000));
-    let lines: [(&str, Words); 18] = [
-        (r#"{"key":"k","value":"v""#, &["line 2"]),
-        (r#"{"key":"k","value":"v"},"#, &["line 2", "commas"]),
-        ("# comment", &["line 2", "comments"]),
-        (r#"{"key":"k","value":"C:\x86"}"#, &["line 2"]),
-        (r#"{"key":"k","value":"\ud800"}"#, &["line 2"]),
-        (r#"{"key":"k","vaule":"v"}"#, &["line 2", "vaule"]),
-        (r#"{"key":"k","value":null}"#, &["line 2", "base64"]),
-        (r#"{"key":"k","value":8080}"#, &["line 2", "string"]),
-        (r#"{"key":"k","value":{"a":1}}"#, &["line 2", "string"]),
-        (r#"{"key":"","value":"v"}"#, &["line 2", "empty"]),
-        (r#"{"key":"k","value":"v","value":"w"}"#, &["line 2", "twice"]),
-        (r#"{"key":"k","value":"v","value_base64":""}"#, &["line 2", "value_base64"]),
-        (r#"{"key":"k","value_base64":"a b="}"#, &["line 2", "not base64"]),
-        (r#"{"key":"k","value":"v","ttl":5}"#, &["line 2", "lease"]),
-        (r#"{"key":"k","value":"v","lease":"a","ttl":9000000001}"#, &["line 2", "ttl"]),
-        (r#"{"format":"oxetcd-export","version":2}"#, &["line 2", "version"]),
-        (NAME, &["line 2", "/app/db/name"]),
-        (&list, &["line 2", "apiversion"]),
-    ];
-    lines.map(|(line, words)| sample([NAME, line, PORT].join("\n"), Refused(words))).into()
 }
 
 fn other_formats() -> Vec<Sample> {

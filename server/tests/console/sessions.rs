@@ -39,6 +39,96 @@ async fn read_only_mode_lasts_until_changes_are_allowed() -> Outcome {
     page.sees("header", "Read-only").await
 }
 
+/// Checks that the page of keys has no trace of the word "secret", in visible or hidden elements or in its address.
+async fn shows_nothing_secret(page: &Browser) -> Outcome {
+    const EVERYTHING: &str = "[location.href, document.body.outerHTML, \
+        ...Array.from(document.querySelectorAll('input, textarea'), (field) => field.value)].join()";
+    page.sees(".detail", "Pick a key").await?;
+    page.holds("!document.querySelector('dialog')").await?;
+    let everything = page.eval(EVERYTHING).await?.to_string();
+    assert!(!everything.contains("secret"), "{everything}");
+    Ok(())
+}
+
+#[tokio::test]
+#[ignore = "full tier"]
+async fn the_first_user_gets_nothing_from_before_authentication() -> Outcome {
+    let Some(page) = Browser::start().await? else { return Ok(()) };
+    let mut member = Member::start(&["--bcrypt-cost=4"]).await?;
+    member.put("mine/a", "stored").await?;
+    member.put("secret", "secret").await?;
+    page.open(&member.url, "keys?key=secret").await?;
+    page.click("Edit").await?;
+    page.sees("dialog", "Edit key").await?;
+    member.enable_auth().await?;
+    page.log_in("anna", "p").await?;
+    shows_nothing_secret(&page).await?;
+    member.delete("secret").await?;
+
+    // A time without authentication is no bridge from one user to the next, not even for a save that waits.
+    page.open(&member.url, "keys?key=mine/a").await?;
+    page.click("Edit").await?;
+    page.fill("Value", "anna's secret").await?;
+    member.client.auth_disable().await?;
+    page.sees_no("header", "anna").await?;
+    shows_nothing_secret(&page).await?;
+    page.open(&member.url, "keys?key=mine/a").await?;
+    page.click("Edit").await?;
+    page.fill("Value", "anonymous secret").await?;
+    page.hide().await?;
+    Client::connect([&member.url], None).await?.auth_enable().await?;
+    page.eval("document.querySelector('dialog .primary').click()").await?;
+    page.show().await?;
+    page.log_in("root", "p").await?;
+    page.sees(".detail", "Pick a key").await?;
+    page.open(&member.url, "keys?key=mine/a").await?;
+    page.sees(".value", "stored").await?;
+    page.holds("!document.querySelector('dialog')").await
+}
+
+#[tokio::test]
+#[ignore = "full tier"]
+async fn addresses_stay_with_their_user() -> Outcome {
+    let Some(page) = Browser::start().await? else { return Ok(()) };
+    let mut member = Member::start(&["--bcrypt-cost=4"]).await?;
+    member.put("secret-a", "first").await?;
+    member.put("secret-b", "second").await?;
+    member.enable_auth().await?;
+    // A link, and a reload by the same user, lead to the key.
+    page.open(&member.url, "keys?key=secret-a").await?;
+    page.log_in("root", "p").await?;
+    page.sees(".value", "first").await?;
+    page.client.refresh().await?;
+    page.log_in("root", "p").await?;
+    page.sees(".value", "first").await?;
+    page.click("secret-b").await?;
+    page.fill("Search", "secret").await?;
+    page.click("Log out").await?;
+    page.sees("dialog", "Log in").await?;
+    assert_eq!(page.eval("location.hash").await?, "#keys");
+    page.log_in("anna", "p").await?;
+    shows_nothing_secret(&page).await?;
+    page.client.back().await?;
+    shows_nothing_secret(&page).await?;
+
+    // Another user logs in after a reload, and after a session has ended.
+    page.fill("Search", "secret").await?;
+    page.client.refresh().await?;
+    page.log_in("root", "p").await?;
+    page.holds("location.hash === '#keys' && document.querySelector('main input')?.value === ''").await?;
+    page.open(&member.url, "live?prefix=secret").await?;
+    page.sees("main", "Watching").await?;
+    page.click("Keys").await?;
+    member.client.user_change_password("root", "p").await?;
+    page.log_in("anna", "p").await?;
+    shows_nothing_secret(&page).await?;
+
+    // The browser may keep a page that was left, with its token.
+    page.client.goto(&format!("{}/version", member.url)).await?;
+    page.client.back().await?;
+    page.sees("dialog", "Log in").await
+}
+
 #[tokio::test]
 #[ignore = "full tier"]
 async fn the_next_user_gets_nothing_of_the_previous_one() -> Outcome {
@@ -60,8 +150,7 @@ async fn the_next_user_gets_nothing_of_the_previous_one() -> Outcome {
     page.holds("!document.querySelector('textarea').checkVisibility({visibilityProperty: true})").await?;
     page.log_in("anna", "p").await?;
     page.sees("header", "anna").await?;
-    page.sees(".value", "stored-secret").await?;
-    page.holds("!document.querySelector('dialog')").await?;
+    shows_nothing_secret(&page).await?;
     let mut root = Client::connect([&member.url], Some(ConnectOptions::new().with_user("root", "p"))).await?;
     assert_eq!(root.get("mine/a", None).await?.kvs()[0].value(), b"stored-secret");
 
