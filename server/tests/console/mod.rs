@@ -23,7 +23,7 @@ mod samples;
 mod scale;
 mod serving;
 mod sessions;
-mod webdriver;
 mod tools;
+mod webdriver;
 
 type Outcome<T = ()> = Result<T, Box<dyn std::error::Error>>;

@@ -95,7 +95,8 @@ fn invalid_ops_and_early_eof_are_errors() {
 fn prompts_only_when_interactive() {
     let prompts = |interactive| {
         let out = Output::memory();
-        now(read_txn(&mut "\n\n\n".as_bytes(), &out, interactive)).expect("valid");
+        let mut input = "\n\n\n".as_bytes();
+        now(read_txn(|| Limit::Request.read_line(&mut input), &out, interactive)).expect("valid");
         String::from_utf8(out.contents()).expect("text")
     };
     assert_eq!(prompts(false), "");
