@@ -11,10 +11,12 @@ use oxetcd_concurrency::{
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-/// Checks that the default search finds a failure of `test`, and that `fault` alone causes it.
+/// Checks that a search finds a failure of `test`, and that `fault` alone causes it. The search leaves out
+/// partitions, in which calls hang as they do in an outage.
 #[track_caller]
 fn assert_needs(fault: Fault, test: impl AsyncFn(Cluster)) {
-    let failure = Simulation::new().find_failure(&test).expect("the bug was not found");
+    let failure =
+        Simulation::new().without(Fault::Partition).find_failure(&test).expect("the bug was not found");
     assert!(failure.reason.contains("the bug"), "{failure}");
     assert!(format!("{:?}", failure.schedule).contains(&format!("{fault:?}")), "{failure}");
 }
