@@ -32,3 +32,9 @@ oxetcd_storage::engine_contract!(OnRedb, durable);
 fn the_bytes_in_use_follow_deletions_and_survive_reopening() {
     oxetcd_storage::contract::deleted_records_are_not_in_use(&OnRedb);
 }
+
+#[test]
+fn an_engine_with_the_default_defragmentation_passes_on_a_full_disk() {
+    let child = oxetcd_storage::contract::Child::new(concat!(module_path!(), "::contract_external"));
+    oxetcd_storage::contract::a_failed_defragmentation_says_so(&OnRedb, &child);
+}
