@@ -58,7 +58,7 @@ fn disable_huge_pages() {
 }
 
 fn main() -> ExitCode {
-    // Before the first allocation, which would get a huge page.
+    // This comes first, because each allocation before it can take a huge page.
     disable_huge_pages();
     if let Some(failure) = entry_point::exec_named_program() {
         return failure;
