@@ -79,8 +79,10 @@ impl Member {
     /// Spawns the process without waiting for it to be ready.
     pub(crate) fn launch(&mut self) {
         fs::create_dir_all(self.data_dir.with_file_name("")).expect("a folder can be made");
-        self.inner.spawn().expect("the member can be spawned");
-        self.network.introduce(self.process().pid(), self.index);
+        self.network.introduce(self.index, || {
+            self.inner.spawn().expect("the member can be spawned");
+            self.inner.process().pid()
+        });
         self.proxy.set_target(self.peer);
     }
 

@@ -40,9 +40,13 @@ impl Network {
         Network { faults: Arc::new(watch::Sender::default()), processes: Arc::default() }
     }
 
-    /// Attributes a process's connections to a member.
-    pub(crate) fn introduce(&self, process: u32, member: Index) {
-        self.processes.lock().unwrap_or_else(PoisonError::into_inner).insert(process, member);
+    /// Attributes to a member the connections of the process whose id `spawn` returns.
+    ///
+    /// On a busy machine, the process may connect before `spawn` has returned. Proxies wait for the lock meanwhile.
+    /// Otherwise they would drop that connection as a stranger's, and a joining member would exit.
+    pub(crate) fn introduce(&self, member: Index, spawn: impl FnOnce() -> u32) {
+        let mut processes = self.processes.lock().unwrap_or_else(PoisonError::into_inner);
+        processes.insert(spawn(), member);
     }
 
     /// The member that opened a connection to a proxy.

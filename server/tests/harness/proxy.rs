@@ -73,7 +73,7 @@ async fn links_are_cut_one_way_and_connections_break() {
     use super::network::Fault;
     let network = Network::new();
     // This process plays member 0, behind the proxy is member 1.
-    network.introduce(std::process::id(), 0);
+    network.introduce(0, std::process::id);
     let proxy = Proxy::start(1, network.clone()).await;
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("a free port");
     proxy.set_target(listener.local_addr().expect("bound"));

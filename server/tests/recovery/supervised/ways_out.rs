@@ -41,11 +41,16 @@ async fn a_wiped_founder_founds_anew_as_its_message_says() {
     let mut cluster = grown(&[NO_RECONFIG_CHECK]).await;
     cluster.put_everywhere("key", "value").await;
     cluster.wipe(0);
+    // The member listens for three heartbeats, and serves if the others stall for that long. It exits as soon as it
+    // hears one of them, so a long interval costs no time.
+    let long_heartbeat = ["--heartbeat-interval=10000", "--election-timeout=50000"];
+    cluster.member(0).flags.extend(long_heartbeat.map(str::to_owned));
     assert_refused(&mut cluster, 0, &format!("stop all old members and delete {file} in its data dir")).await;
     for index in [1, 2] {
         cluster.kill(index);
     }
     fs::remove_file(cluster.member(0).data_dir().join(file)).unwrap();
+    cluster.member(0).flags = vec![NO_RECONFIG_CHECK.to_owned()];
     cluster.restart(0).await;
     cluster.assert_everywhere("key", None).await;
 }
