@@ -167,3 +167,34 @@ fn a_watcher_with_an_event_of_the_current_revision_gets_no_final_progress() {
     client.stream.prepare_resumption();
     assert_eq!(client.brief(), ["0@2 +a=1:2", "1@2"]);
 }
+
+/// The client would resume after the notification's revision, and so skip the events that it has not got yet.
+#[test]
+fn a_watcher_that_is_behind_gets_no_final_progress() {
+    let notifying = |start| WatchCreateRequest { progress_notify: true, ..request(("a", ""), start) };
+    let world = World::new();
+    let slow = world.slow_client(2);
+    slow.create(&notifying(0));
+    for value in ["1", "2", "3", "4", "5"] {
+        world.put("a", value);
+    }
+    let catching_up = world.client();
+    catching_up.create(&notifying(2));
+
+    for client in [slow, catching_up] {
+        assert_eq!(verdict(&client), Resumption::Unsafe);
+        client.stream.prepare_resumption();
+        assert!(client.read().iter().all(|response| !response.events.is_empty()));
+    }
+}
+
+/// The client would resume before its start revision, and get events that it has not asked for.
+#[test]
+fn a_watcher_of_a_future_revision_gets_no_final_progress() {
+    let world = World::new();
+    let client = world.client();
+    client.create(&WatchCreateRequest { progress_notify: true, ..request(("a", ""), 10) });
+    world.put("a", "1");
+    client.stream.prepare_resumption();
+    assert_eq!(client.brief(), [""; 0]);
+}

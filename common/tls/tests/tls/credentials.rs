@@ -200,6 +200,66 @@ async fn a_revoked_leaf_or_intermediate_is_refused() {
     }
 }
 
+/// A server with a revocation list, and its notice that a connection's certificate was revoked.
+struct OpenConnection {
+    chain: Chain,
+    server: ServerTls,
+    revocation: oxetcd_tls::Revocation,
+}
+
+impl OpenConnection {
+    /// Starts a server that has announced the list `first`, and connects after `second` has replaced that list.
+    async fn after_lists(first: &[u64], second: &[u64]) -> OpenConnection {
+        let chain = Chain::new();
+        let options = TlsOptions { crl_file: Some(revoke(&chain, first)), ..chain.options.clone() };
+        let server = ServerTls::new(options).unwrap();
+        server.announce_revocations();
+        revoke(&chain, second);
+        let client = ClientTls::new(chain.options.clone(), Protocol::Http1).unwrap();
+        let (near, far) = duplex(BUFFER_BYTES);
+        let (accepted, _connected) = tokio::join!(server.accept(far, None), client.connect(near, HOST));
+        let revocation =
+            accepted.ok().and_then(|accepted| accepted.revocation).expect("accepted, with a list");
+        OpenConnection { chain, server, revocation }
+    }
+
+    fn is_revoked(&mut self) -> bool {
+        self.server.announce_revocations();
+        let mut context = std::task::Context::from_waker(std::task::Waker::noop());
+        self.revocation.as_mut().poll(&mut context).is_ready()
+    }
+}
+
+/// Replaces the revocation list by a new file, which a server notices even within one tick of the file times.
+fn revoke(chain: &Chain, serials: &[u64]) -> PathBuf {
+    let list = oxetcd_tls::Authority::new("any").unwrap().revoke(serials).unwrap();
+    let next = chain.write("next", list).unwrap();
+    let path = next.with_file_name("list");
+    fs::rename(next, &path).unwrap();
+    path
+}
+
+#[tokio::test]
+async fn revoking_a_leaf_or_intermediate_ends_an_open_connection() {
+    for (serial, is_revoked) in [(2, true), (3, true), (4, false)] {
+        let mut connection = OpenConnection::after_lists(&[9], &[9]).await;
+        assert!(!connection.is_revoked());
+        revoke(&connection.chain, &[9, serial]);
+        assert_eq!(connection.is_revoked(), is_revoked, "{serial} is revoked");
+    }
+}
+
+#[tokio::test]
+async fn neither_an_earlier_nor_an_unreadable_list_ends_an_open_connection() {
+    let mut connection = OpenConnection::after_lists(&[2, 3], &[9]).await;
+    let mut context = std::task::Context::from_waker(std::task::Waker::noop());
+    assert!(connection.revocation.as_mut().poll(&mut context).is_pending(), "the earlier list counts");
+    connection.chain.write("list", "damaged".to_owned());
+    assert!(!connection.is_revoked());
+    revoke(&connection.chain, &[3]);
+    assert!(connection.is_revoked());
+}
+
 #[tokio::test]
 async fn an_allowed_name_must_match_whole_and_in_a_verified_certificate() {
     let chain = Chain::new();

@@ -87,6 +87,36 @@ async fn diverged_clusters_get_separate_histories() {
     archive.run("verify", &[]).expect("all objects are intact");
 }
 
+/// A restore lists only the bases around its target, but must judge a history by its first base.
+#[tokio::test]
+#[ignore = "full tier"]
+async fn a_history_that_has_overtaken_an_older_one_does_not_pass_for_its_continuation() {
+    for newer in ["stranger", "rolled-back"] {
+        let archive = Archive::new();
+        let server = archive.start("data", &[]);
+        put(&server.url(), "2").await;
+        stop(server);
+        copy_dir(&archive.path("data"), &archive.path("rolled-back"));
+        let server = archive.start("data", &[]);
+        let end = put(&server.url(), "real").await;
+        stop(server);
+
+        let server = archive.start(newer, &[FORCE, "--archive-base-interval=1s"]);
+        until("the history has begun", || archive.histories().len() == 2).await;
+        while put(&server.url(), "other").await <= end {}
+        // The first new base may have been begun before those writes.
+        let bases = || archive.objects("/base/").iter().filter(|name| !name.contains('#')).count();
+        for _ in 0..3 {
+            let known = bases();
+            put(&server.url(), "other").await;
+            until("another base is uploaded", || bases() > known).await;
+        }
+        stop(server);
+        let restored = archive.value(&[]);
+        assert!(restored.as_ref().is_err_and(|error| error.contains("began empty or below")), "{restored:?}");
+    }
+}
+
 #[tokio::test]
 #[ignore = "full tier"]
 async fn time_between_histories_needs_history_flag() {

@@ -4,6 +4,7 @@
 mod disks;
 mod fading_evidence;
 mod force_flag;
+mod interrupted_force;
 mod old_members;
 mod ways_out;
 
