@@ -85,6 +85,11 @@ impl ClientCertificate {
         Some(&*self.common_name).filter(|name| !name.is_empty())
     }
 
+    /// Whether it has a host name or an IP address among its alternative names.
+    pub fn names_any_host(&self) -> bool {
+        !self.hosts.is_empty()
+    }
+
     /// Whether no server could present it, because it names no host or its extended key usage forbids that.
     pub fn is_client_only(&self) -> bool {
         self.hosts.is_empty() || !self.allows_server_auth

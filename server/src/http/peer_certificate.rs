@@ -5,8 +5,8 @@
 //! authentication is enabled, a certificate is refused only if there is evidence against it:
 //!
 //! * It names a user without the root role.
-//! * It is a *client-only* certificate, which no server could present, whereas this member's own names its host.
-//!   That covers deleted users, and clients whose certificates name no user.
+//! * It is a *client-only* certificate, which no server could present, whereas this member's own names its host and
+//!   is of another kind. That covers deleted users, and clients whose certificates name no user.
 //!
 //! Members replace their certificates one at a time, so one of them may have a client-only certificate while
 //! the others do not. That member is recognized by its address.
@@ -105,7 +105,12 @@ impl PeerCertificates {
         }
         // If this member's own certificate is such a one, the other members' probably are too.
         let resembles = |own: &ClientCertificate| {
-            !names_a_members_host(own) && (!name.is_empty() || own.common_name().is_none())
+            if names_a_members_host(own) {
+                // It may name the host of a member that was added or moved while this one was down.
+                own.is_client_only() && certificate.names_any_host()
+            } else {
+                !name.is_empty() || own.common_name().is_none()
+            }
         };
         if own.first().is_none_or(resembles) {
             return admit();

@@ -9,6 +9,7 @@ use crate::{
     support::Server,
 };
 use etcd_client::{Client, ConnectOptions, MemberAddOptions};
+use std::{fs, process::Command};
 
 fn password_flags(pki: &Pki) -> [String; 2] {
     pki.write("password", "p");
@@ -40,6 +41,35 @@ async fn certificates_of_deleted_users_and_nameless_ones_are_refused() {
     let near = format!("https://{}", oxetcd_testkit::free_address());
     root.member_add([near], learner()).await.expect("added");
     assert_eq!(get(server.peer(), &pki.caller("client"), "/members").await.unwrap().0, 200);
+}
+
+/// A member that was down does not know the hosts of those that were added or moved meanwhile. It learns them only
+/// from the leader, which may be one of them.
+#[tokio::test]
+async fn a_certificate_like_the_members_own_is_admitted_from_an_unknown_host() {
+    if !oxetcd_testkit::require_program("openssl", &["version"]) {
+        return;
+    }
+    let pki = Pki::new();
+    let mut trusted = pki.ca.cert();
+    for (name, hosts) in [("own", "IP:127.0.0.1,DNS:localhost"), ("moved", "IP:192.0.2.1")] {
+        let words = format!(
+            "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN={name} -out {name}.crt \
+             -keyout {name}.key -addext extendedKeyUsage=clientAuth -addext subjectAltName={hosts}"
+        );
+        let made = Command::new("openssl").args(words.split(' ')).current_dir(pki.dir.path()).output();
+        assert!(made.expect("openssl starts").status.success());
+        trusted.push_str(&fs::read_to_string(pki.path(&format!("{name}.crt"))).expect("a certificate"));
+    }
+    pki.write("ca.crt", &trusted);
+    let mut flags = [pki.peer_flags(), password_flags(&pki).to_vec()].concat();
+    flags.push(format!("--peer-client-cert-file={}", pki.text("own.crt")));
+    flags.push(format!("--peer-client-key-file={}", pki.text("own.key")));
+    flags.push("--peer-skip-client-san-verification".to_owned());
+    let server = Server::start(&data_dir(&pki), &strs(&flags));
+    for (name, expected) in [("moved", 200), ("client", 403)] {
+        assert_eq!(get(server.peer(), &pki.caller(name), "/members").await.unwrap().0, expected, "{name}");
+    }
 }
 
 /// Each member replaces its client certificate by one without a SAN, and then by one with a SAN. Every certificate
