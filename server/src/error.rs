@@ -32,7 +32,7 @@ pub enum Error {
     LockMemory(#[source] io::Error),
     /// `ETCD_ROOT_PASSWORD` holds no usable password.
     #[error(
-        "ETCD_ROOT_PASSWORD must be one line of at most 72 bytes that is not blank; correct it, or unset it"
+        "ETCD_ROOT_PASSWORD must be one line of UTF-8 that is not blank and has at most 72 bytes; correct it, or unset it"
     )]
     RootPasswordVariable,
     /// `--root-password-file` holds no usable password.

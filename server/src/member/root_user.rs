@@ -48,8 +48,9 @@ pub(crate) fn read_password(config: &Config, warn: impl FnOnce(&str)) -> Result<
 
 fn password_in_variable(variable: &RootPasswordVariable) -> RootPassword {
     match password_in(variable.expose().as_bytes()) {
-        Ok(password) => RootPassword::Usable(password),
-        Err(_) => RootPassword::Malformed(Error::RootPasswordVariable),
+        // Bytes that are not UTF-8 were replaced when the environment was read. What is left is easy to guess.
+        Ok(password) if !password.contains(char::REPLACEMENT_CHARACTER) => RootPassword::Usable(password),
+        _ => RootPassword::Malformed(Error::RootPasswordVariable),
     }
 }
 

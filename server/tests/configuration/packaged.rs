@@ -172,6 +172,16 @@ fn doubtful_root_password_is_reported() -> Outcome {
 }
 
 #[test]
+fn a_root_password_variable_that_was_not_utf8_is_refused() -> Outcome {
+    let dir = tempfile::tempdir()?;
+    let args = [format!("--data-dir={}", dir.path().display())];
+    let env = [("ETCD_ROOT_PASSWORD".to_owned(), "caf\u{fffd}".to_owned())];
+    let exit = check_config(&args, &env);
+    assert!(exit.code == 1 && exit.stdout.contains("UTF-8"), "{}", exit.stdout);
+    Ok(())
+}
+
+#[test]
 fn removal_stops_only_our_unit_running_our_program() -> Outcome {
     const SYSTEMCTL: &str = r#"systemctl() {
         case $* in
