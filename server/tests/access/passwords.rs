@@ -72,6 +72,7 @@ async fn root_password_variable_closes_the_member_and_a_setup_script_still_succe
     auth.auth_enable(pb::AuthEnableRequest {}).await.expect("the script enables authentication");
 
     auth.user_add(add("root", "guess")).await.expect_err("another password");
+    server.process().wait_for_log("invalid authentication was requested");
     auth.user_add(add("stranger", "hush")).await.expect_err("another user");
     auth.user_grant_role(grant("stranger")).await.expect_err("another user");
     auth.auth_disable(pb::AuthDisableRequest {}).await.expect_err("anonymous");

@@ -17,6 +17,8 @@ use std::{sync::Arc, time::Duration};
 
 /// How long the attribution of a call waits for a login that this member has not applied.
 const LOGIN_WAIT: Duration = Duration::from_secs(1);
+/// How long after the member's start Bitnami's setup script may call. It gives up after about two minutes.
+const SETUP_SCRIPT_TIME_MS: u64 = 5 * 60 * 1000;
 
 /// Identifies the callers of requests. It holds what a [`Context`](super::Context) needs to check a caller:
 /// the replicated users, this member's tokens, and the log, to wait for a recent login or password change.
@@ -27,7 +29,7 @@ pub(crate) struct Authorizer {
     log: Arc<LogClient>,
     redirection: Arc<Redirection>,
     /// Whether the member has `ETCD_ROOT_PASSWORD`, as it has under Bitnami's setup script.
-    pub(super) expects_setup_script: bool,
+    has_root_password_variable: bool,
 }
 
 impl Authorizer {
@@ -37,9 +39,14 @@ impl Authorizer {
         database: Arc<Database>,
         log: Arc<LogClient>,
         redirection: Arc<Redirection>,
-        expects_setup_script: bool,
+        has_root_password_variable: bool,
     ) -> Self {
-        Authorizer { logins: Arc::new(logins), clock, database, log, redirection, expects_setup_script }
+        Authorizer { logins: Arc::new(logins), clock, database, log, redirection, has_root_password_variable }
+    }
+
+    /// Whether Bitnami's setup script may have started this member, and may still be running.
+    pub(super) fn expects_setup_script(&self) -> bool {
+        self.has_root_password_variable && self.clock.now_ms() < SETUP_SCRIPT_TIME_MS
     }
 
     /// The state machine, which has the users and their permissions.
