@@ -23,6 +23,8 @@ enum TimeError {
          such as \"2030-01-31 09:14\", \"yesterday 17:00\" or 09:14"
     )]
     Unrecognized,
+    #[error("M can mean minutes or months; write m or mo")]
+    CapitalM,
     #[error("a day has many states; add a time of day such as 00:00")]
     WholeDay,
     #[error("the name of a time zone can have several meanings; write UTC, or an offset such as +01:00")]
@@ -76,7 +78,7 @@ fn parse_past(
 
 /// Parses a moment. A time without an offset is in the zone of `now`.
 fn parse(text: &str, now: &ZonedDateTime) -> Result<Timestamp, TimeError> {
-    let text = text.trim().to_ascii_lowercase();
+    let text = lowercase(text.trim())?;
     match text.parse().ok().or_else(|| unix(&text)).or_else(|| relative(&text, now)) {
         Some(time) => Ok(time),
         None => day_and_clock(&text, now),
@@ -85,7 +87,7 @@ fn parse(text: &str, now: &ZonedDateTime) -> Result<Timestamp, TimeError> {
 
 /// Parses a moment, a day, which stands for its beginning, or a duration such as `2h`.
 fn parse_start(text: &str, now: &ZonedDateTime) -> Result<Timestamp, TimeError> {
-    let text = text.trim().to_ascii_lowercase();
+    let text = lowercase(text.trim())?;
     match parse(&text, now) {
         Err(TimeError::WholeDay) => {
             let day = date(&words(&text).join(" "), now.date()).ok_or(TimeError::Unrecognized)?;
@@ -99,6 +101,16 @@ fn parse_start(text: &str, now: &ZonedDateTime) -> Result<Timestamp, TimeError> 
         }
         parsed => parsed,
     }
+}
+
+/// `text` in lower case, unless that would change its meaning: Grafana and systemd take `1M` for a month.
+fn lowercase(text: &str) -> Result<String, TimeError> {
+    let mut units = text.split(|character: char| !character.is_ascii_alphabetic());
+    // In an ISO 8601 duration such as `PT5M`, the position decides.
+    if !text.starts_with('P') && units.any(|unit| unit == "M") {
+        return Err(TimeError::CapitalM);
+    }
+    Ok(text.to_ascii_lowercase())
 }
 
 /// Seconds since 1970, as `date +%s` prints them. git may put `@` before them, and an offset after them, which
@@ -270,6 +282,8 @@ mod tests {
         }
         assert_eq!(parsed("2030-01-31 10:00 CST"), Err(TimeError::ZoneName));
         assert_eq!(parsed("Thu, 31 Jan 2030 10:14:00 CET"), Err(TimeError::ZoneName));
+        assert_eq!(parsed("1M ago"), Err(TimeError::CapitalM));
+        assert_eq!(parse_start("1M", &now()), Err(TimeError::CapitalM));
         assert_eq!(parsed("yesterday"), Err(TimeError::WholeDay));
         assert_eq!(parsed("yesterday 9:00 +14:00"), Err(TimeError::OtherDate));
         assert_eq!(parsed("2029-10-28 02:30"), Err(TimeError::ClockChange));
