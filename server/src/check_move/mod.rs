@@ -143,6 +143,7 @@ async fn dry_run(config: &Config, options: &mut Options, report: &mut Report) {
                         )
                         .await;
                     }
+                    warn_of_root_password(config, &served, report);
                     note_pauses(&served, report);
                     report.served = Some(served);
                 }
@@ -237,6 +238,20 @@ async fn advise_on_v2(live: Option<&LiveMember>, options: &Options, report: &mut
             format!("{state}, and one write to it prevents a rollback to etcd 3.6 and 3.7"),
         )
         .step(format!("Unless clients need v2, {change}."));
+}
+
+/// etcd ignores the variable, so it may be left over from Bitnami's image in a cluster whose clients never log in.
+fn warn_of_root_password(config: &Config, served: &Served, report: &mut Report) {
+    if config.auth.root_password.is_some() && !served.auth_enabled {
+        report
+            .findings
+            .add(
+                Severity::Warning,
+                "root-password",
+                "ETCD_ROOT_PASSWORD would enable authentication for the whole cluster, and a rollback leaves it enabled",
+            )
+            .step("Unset ETCD_ROOT_PASSWORD, or give the clients credentials and enable authentication first.");
+    }
 }
 
 fn note_pauses(served: &Served, report: &mut Report) {

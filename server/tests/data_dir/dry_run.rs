@@ -131,6 +131,8 @@ fn rehearsal_reports_what_would_be_served_and_is_never_ready_untried() {
     call(&server, "auth/user/add", r#"{"name":"root","password":"secret"}"#);
     call(&server, "auth/user/grant", r#"{"user":"root","role":"root"}"#);
     let hash = call(&server, "maintenance/hashkv", "{}")["hash"].clone();
+    let report = site.report(site.command(&flags).env("ETCD_ROOT_PASSWORD", "secret"));
+    assert_eq!(kinds(&report, "root-password"), ["risk"], "{report}");
     call(&server, "auth/enable", "{}");
     let report = site.report(site.command(&flags).arg("--enable-v2").env("ETCDCTL_USER", "root:secret"));
     let served = &report["takeover"];
