@@ -139,7 +139,7 @@ fn before(duration: &str, now: &ZonedDateTime) -> Option<Timestamp> {
 }
 
 /// A time of day, after an optional day and before an optional zone. git and `date` put the year after the
-/// time of day.
+/// time of day, and people may put `today` or `yesterday` there.
 fn day_and_clock(text: &str, now: &ZonedDateTime) -> Result<Timestamp, TimeError> {
     let words = words(text);
     let found = (0..words.len()).find_map(|at| Some((at, clock(&words[at..].join(" "))?)));
@@ -147,9 +147,10 @@ fn day_and_clock(text: &str, now: &ZonedDateTime) -> Result<Timestamp, TimeError
         let is_day = date(&words.join(" "), now.date()).is_some();
         return Err(if is_day { TimeError::WholeDay } else { TimeError::Unrecognized });
     };
-    let is_year = |word: &&str| word.len() == 4 && word.bytes().all(|byte| byte.is_ascii_digit());
-    let (year, zone_words): (Vec<&str>, Vec<&str>) = rest.split_whitespace().partition(is_year);
-    let day = [&words[..at], &year[..]].concat().join(" ");
+    let is_year = |word: &str| word.len() == 4 && word.bytes().all(|byte| byte.is_ascii_digit());
+    let (day_words, zone_words): (Vec<&str>, Vec<&str>) =
+        rest.split_whitespace().partition(|&word| is_year(word) || matches!(word, "today" | "yesterday"));
+    let day = [&words[..at], &day_words[..]].concat().join(" ");
     let date = if day.is_empty() { Some(now.date()) } else { date(&day, now.date()) };
     let date = date.ok_or(TimeError::Unrecognized)?;
     let zone = zone(&zone_words, now)?;
@@ -259,6 +260,7 @@ mod tests {
             assert_eq!(parsed(text).as_deref(), Ok("2030-01-31T09:14:00Z"), "{text}");
         }
         assert_eq!(parsed("yesterday 5pm").as_deref(), Ok("2030-01-30T16:00:00Z"));
+        assert_eq!(parsed("5pm yesterday").as_deref(), Ok("2030-01-30T16:00:00Z"));
         assert_eq!(parsed("12:30 AM").as_deref(), Ok("2030-01-30T23:30:00Z"));
         assert_eq!(parsed("2029-10-28 02:30 +01:00").as_deref(), Ok("2029-10-28T01:30:00Z"));
         assert_eq!(parsed("now").as_deref(), Ok("2030-01-31T11:00:00Z"));
