@@ -35,11 +35,15 @@ async fn server(response: String) -> (String, mpsc::UnboundedReceiver<String>) {
     (address, requests)
 }
 
-fn client(proxy: &str, read_timeout: Option<Duration>) -> Requests {
+fn dialer(proxy: &str) -> Dialer {
     let tls = TlsOptions { insecure_skip_verify: true, ..TlsOptions::default() };
     let tls = Arc::new(ClientTls::new(tls, Protocol::Http1).unwrap());
     let proxies = Arc::new(Matcher::builder().all(proxy).build_lossy());
-    Requests::new(Dialer { tls, proxies, timeout: None }, true, read_timeout)
+    Dialer { tls, proxies, timeout: None }
+}
+
+fn client(proxy: &str, read_timeout: Option<Duration>) -> Requests {
+    Requests::new(dialer(proxy), true, read_timeout)
 }
 
 async fn get(client: &Requests, url: String) -> Result<bytes::Bytes, HttpError> {
@@ -93,4 +97,12 @@ async fn a_proxy_forwards_http_and_tunnels_https() {
         assert!(request.starts_with(&start) && request.contains("proxy-authorization: basic"), "{request}");
     }
     assert!(at_store.try_recv().is_err());
+}
+
+#[tokio::test]
+async fn a_connection_lets_hyper_send_an_upload_without_copying_it() {
+    let (store, _) = server(OK.to_owned()).await;
+    let uri: Uri = format!("http://{store}/").parse().unwrap();
+    let connection = tower::ServiceExt::oneshot(dialer(""), uri).await.unwrap();
+    assert!(hyper::rt::Write::is_write_vectored(&connection));
 }
