@@ -198,7 +198,7 @@ pub(crate) fn is_vacant(dir: &Path, wal_dir: &Path) -> bool {
         let path = entry.path();
         name == LOST_AND_FOUND && entry.file_type().is_ok_and(|kind| kind.is_dir())
             || real_wal_dir.is_some() && path.canonicalize().ok() == real_wal_dir
-            || [Marker::Wiped, Marker::OnDatastore, Marker::FromEtcd, Marker::Forced, Marker::Restored]
+            || [Marker::Wiped, Marker::OnDatastore, Marker::FromEtcd, Marker::Restored]
                 .iter()
                 .any(|marker| path == marker.path(&dir.join("snap")))
             || name == "member" && !dir.ends_with("member") && is_vacant(&path, wal_dir)

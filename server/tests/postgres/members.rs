@@ -247,12 +247,20 @@ async fn a_forced_start_skips_the_revisions_that_were_lost_while_all_members_wer
     assert_eq!(revision(&cluster.member(1).url()).await, bumped);
     assert!(ask::hash_kv(&url, seen).await.is_err(), "the lost revision is compacted");
 
-    // The bump is durable without a record at its revision, and a forgotten flag does not repeat it.
+    // A second loss needs a second bump, although the member has had no startup without the flag.
     cluster.stop_each(&[1, 0]).await;
+    block_in_place(|| database.restore(&backup));
     cluster.restart(0).await;
-    assert_eq!(revision(&url).await, bumped);
+    let bumped_again = revision(&url).await;
+    assert!(bumped_again > bumped);
+
+    // The bump is durable without a record at its revision.
+    cluster.stop_each(&[0]).await;
+    cluster.member(0).flags.pop();
+    cluster.restart(0).await;
+    assert_eq!(revision(&url).await, bumped_again);
     cluster.put_everywhere("key", "new").await;
-    assert_eq!(revision(&url).await, bumped + 1);
+    assert_eq!(revision(&url).await, bumped_again + 1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -7,25 +7,21 @@
 use super::datastore::retry;
 use crate::FatalError;
 use oxetcd_config::Config;
-use oxetcd_datadir::Marker;
 use oxetcd_datastore::{Batch, Claim, Entry, Leader, LogStore};
 use oxetcd_machine::bump;
 use std::time::{Duration, SystemTime};
 
-/// Acts on `--force-new-cluster`, or on its absence. `halted` is the reason of a halt that the flag lifts.
+/// Acts on `--force-new-cluster`, if it is set. `halted` is the reason of a halt that the flag lifts.
 ///
 /// No member notices a loss that happens while all are stopped, so the flag bumps the revision even without a halt.
-/// A forgotten flag should not cost the history at each restart, though. So without a halt it has no effect beside
-/// running members, or if the data directory shows that the previous startup had it too.
+/// That holds even if the previous startup had the flag too, because the member may have run from one loss to the
+/// next. Only beside running members, which would have noticed a loss, does the flag have no effect.
 pub(super) async fn force(
     config: &Config,
     log: &dyn LogStore,
     halted: Option<String>,
 ) -> Result<(), FatalError> {
-    let snap_dir = config.member.data_dir.join("member/snap");
-    // The member needs no data directory, so a failure to change the marker is no error.
     if !config.member.force_new_cluster {
-        let _ = Marker::Forced.clear(&snap_dir);
         return Ok(());
     }
     if let Some(reason) = halted {
@@ -35,14 +31,13 @@ pub(super) async fn force(
             reason,
             "resuming the halted cluster at a bumped revision; now remove --force-new-cluster"
         );
-    } else if !Marker::Forced.exists(&snap_dir) && has_served(log).await? && bump_if_stopped(log).await? {
+    } else if has_served(log).await? && bump_if_stopped(log).await? {
         tracing::warn!("bumped the revision and compacted the history; now remove --force-new-cluster");
     } else {
         tracing::warn!(
             "the cluster is not halted; remove --force-new-cluster, which would accept a later loss of data"
         );
     }
-    let _ = Marker::Forced.store(&snap_dir, "");
     Ok(())
 }
 
