@@ -89,6 +89,31 @@ async fn each_restore_of_three_members_continues_above_the_last() {
     assert_eq!(revision(&mut cluster, 1).await, last);
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
+async fn a_restored_member_waits_for_nobody_after_an_interrupted_forced_start() {
+    if !require_ours() {
+        return;
+    }
+    let mut cluster = Cluster::start(2).await;
+    cluster.put_everywhere("key", "saved").await;
+    let file = cluster.backup(0).await;
+    cluster.restore(&file, &[0, 1], &[]);
+
+    // The missing key ends the startup after the bump, and before the first election.
+    let member = cluster.member(0);
+    let usual_flags = member.flags.len();
+    member.flags.push("--force-new-cluster".to_owned());
+    member.flags.push("--auth-token=jwt,priv-key=/missing,sign-method=HS256".to_owned());
+    member.launch();
+    assert!(!member.end().await.success());
+    assert!(member.log().contains("bumped the revision"), "{}", member.log());
+
+    member.flags.truncate(usual_flags);
+    cluster.restart(0).await;
+    cluster.assert_everywhere("key", Some("saved")).await;
+}
+
 /// Restores all members with `options`, except that the last one gets `odd_options`, and starts the others.
 pub(super) async fn restore_with_odd_member(cluster: &mut Cluster, options: &[&str], odd_options: &[&str]) {
     cluster.put_everywhere("key", "saved").await;

@@ -99,7 +99,9 @@ impl RestoreAgreement {
     pub(crate) fn is_pending(&self, booted: &Booted) -> bool {
         let is_as_restored = booted.snapshots.index == self.restore.index && is_fresh(booted.node.term());
         let is_kept = self.vote.lock().chosen == Some(Decision::Keep);
-        is_as_restored && !is_kept && !booted.is_forced && !booted.home.is_volatile()
+        // A forced start has removed the others, and has bumped the revision itself.
+        let is_alone = booted.is_forced || booted.machine.members().list().len() < 2;
+        is_as_restored && !is_kept && !is_alone && !booted.home.is_volatile()
     }
 
     /// The id of the restored cluster.
