@@ -149,6 +149,12 @@ impl NewDir {
         Ok(())
     }
 
+    /// Removes `marker`, if an earlier member has left it in the directory.
+    pub(crate) fn clear(&self, marker: Marker) -> Result<(), DatadirError> {
+        let snap_dir = self.snap_dir();
+        marker.clear(&snap_dir).map_err(|error| failed(&marker.path(&snap_dir), error))
+    }
+
     /// Gives all that was created to `owner`.
     fn change_owner(&self, owner: Ownership) -> Result<(), OwnershipError> {
         self.wal_files().iter().try_for_each(|file| change_owner(file, Depth::PathOnly, owner))?;

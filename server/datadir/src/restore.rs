@@ -79,6 +79,8 @@ impl Restore {
         // incomplete, so that no member starts from half a restore.
         let mut new = NewDir::begin(&self.data_dir, &self.wal_dir)?;
         self.make(&source.reader, &mut new, progress)?;
+        // The vote on an earlier restore would make the member continue at that restore's revision.
+        new.clear(Marker::Restored)?;
         marker.map_or(Ok(()), |marker| new.store(marker))?;
         new.finish()
     }

@@ -3,7 +3,7 @@
 use oxetcd_api::{Revision, mvccpb::KeyValue};
 use oxetcd_consensus::{OsDisk, SnapStore, Wal, WalOptions};
 use oxetcd_datadir::{
-    DatadirError, Export, FileEngine, FileStatus, Member, Migrated, Offline, Restore, RestoreSource,
+    DatadirError, Export, FileEngine, FileStatus, Marker, Member, Migrated, Offline, Restore, RestoreSource,
     member_id, migrate_schema, open_reader, replace_file,
 };
 use oxetcd_machine::meta::{Applied, CHECKPOINT_TERM, Notes};
@@ -140,6 +140,23 @@ fn a_data_dir_has_the_old_keys_and_the_new_members() {
             restore.execute(&mut |_| {}).unwrap_err().to_string().contains("not empty"),
             "nothing is overwritten"
         );
+    }
+}
+
+#[test]
+fn a_restore_drops_the_vote_on_an_earlier_one() {
+    for is_provisional in [false, true] {
+        let dir = tempfile::tempdir().expect("a folder");
+        let restore = restore(dir.path(), None);
+        save(&old_cluster(), &restore.snapshot);
+        fs::create_dir_all(restore.data_dir.join("member")).expect("created");
+        let snap_dir = restore.data_dir.join("member/snap");
+        Marker::Restored.store(&snap_dir, "an earlier vote").expect("stored");
+        match is_provisional {
+            true => restore.execute_provisionally(&mut |_| {}).expect("restored"),
+            false => restore.execute(&mut |_| {}).expect("restored"),
+        }
+        assert_eq!(Marker::Restored.note(&snap_dir), is_provisional.then(String::new));
     }
 }
 
