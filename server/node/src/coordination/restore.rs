@@ -113,11 +113,6 @@ impl RestoreAgreement {
         self.restore
     }
 
-    /// Whether the members have bumped the revision together.
-    pub(crate) fn has_bumped(&self) -> bool {
-        matches!(self.vote.lock().chosen, Some(Decision::Bump(_)))
-    }
-
     /// Answers the body of a peer's request to [`RESTORE`] with JSON; `None` if it concerns another restore.
     ///
     /// # Errors

@@ -63,9 +63,9 @@ pub(crate) async fn check_joined(integrity: &Arc<Integrity>, check: StartCheck) 
     Ok(())
 }
 
-/// Compares the revision of each other voter once, as soon as it connects, if the log begins with a restore whose
-/// members may differ in their bumps. A large store without a bump is left to the periodic checks, because etcd would
-/// stall for a scan.
+/// Compares the revision of each other voter once, as soon as it connects, if the log begins with a restore. Even
+/// after an agreed bump, a voter may return with the data of an earlier restore, whose log looks the same to raft.
+/// A large store without a bump is left to the periodic checks, because etcd would stall for a scan.
 pub(crate) async fn check_restored_peers(integrity: Arc<Integrity>) {
     let Some(gate) = integrity.gate.as_ref().filter(|gate| gate.is_restored) else { return };
     let host = &*integrity;

@@ -48,8 +48,6 @@ pub struct RunningNode {
     stop_export: Option<StopExport>,
     /// The commit index of the log at the start.
     committed: u64,
-    /// Whether the cluster has bumped its revision after a restore. Every member then has the same data.
-    has_agreed_bump: bool,
     /// Whether this run has published its client URLs as a member.
     has_joined: AtomicBool,
     transferred_at: Option<Instant>,
@@ -62,7 +60,6 @@ impl RunningNode {
         started: Started,
         stop_export: Option<StopExport>,
         committed: u64,
-        has_agreed_bump: bool,
         config: Config,
     ) -> Self {
         let Started { member, archive, threads, watching } = started;
@@ -74,7 +71,6 @@ impl RunningNode {
             threads,
             stop_export,
             committed,
-            has_agreed_bump,
             has_joined: AtomicBool::new(false),
             transferred_at: None,
             panic: None,
@@ -136,9 +132,7 @@ impl RunningNode {
         let interval = config.cluster.downgrade_check_time;
         monitor!(tasks, "downgrade", [log, cluster], downgrade::watch(&log, &cluster, interval));
         check_joined(integrity, check).await?;
-        if !self.has_agreed_bump {
-            monitor!(tasks, "restored-peers", [integrity], check_restored_peers(integrity));
-        }
+        monitor!(tasks, "restored-peers", [integrity], check_restored_peers(integrity));
         self.start_timeline().await;
         let Some(archive) = &self.archive else { return Ok(()) };
         let source = MemberSource {

@@ -238,7 +238,6 @@ impl OpenedNode {
             }
             Data::Datastore(loaded) => (run_on_datastore(&config, *loaded, metrics, tls.dialer)?, None),
         };
-        let has_agreed_bump = self.agreement.is_some_and(|agreement| agreement.has_bumped());
-        Ok(RunningNode::new(started, stop_export, committed, has_agreed_bump, config))
+        Ok(RunningNode::new(started, stop_export, committed, config))
     }
 }
