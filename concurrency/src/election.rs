@@ -106,7 +106,8 @@ impl<K: Kv> Election<K> {
     }
 
     /// This session's leadership, for [`resume`](Election::resume). Its `rev` is the fencing token, which is
-    /// higher for each later leader.
+    /// higher for each later leader. It stays `Some` after the lease has expired, so also ask
+    /// [`Session::is_alive`] whether this session still leads.
     pub fn leader_key(&self) -> Option<&LeaderKey> {
         self.leading.as_ref()
     }
@@ -115,8 +116,9 @@ impl<K: Kv> Election<K> {
     /// fails before the election is won, and after the leadership is lost or given up.
     pub fn fence(&self) -> Compare {
         match &self.leading {
-            Some(leader) => Compare::create_revision_eq(leader.key.clone(), leader.rev),
-            None => ops::never(self.queue.clone()),
+            // A key that was given to `resume` may lack its revision, and 0 would match the deleted key.
+            Some(leader) if leader.rev > 0 => Compare::create_revision_eq(leader.key.clone(), leader.rev),
+            _ => ops::never(self.queue.clone()),
         }
     }
 

@@ -236,7 +236,11 @@ fn the_fence_of_an_election_holds_only_while_its_session_leads() {
         election.resign().await.unwrap();
         assert!(!holds(election.fence()).await, "after resigning");
         election.campaign("again").await.unwrap();
+        let mut without_revision = election.leader_key().unwrap().clone();
+        without_revision.rev = 0;
         now(cluster.kv().revoke(session.lease()));
+        let resumed = Election::resume(&session, without_revision);
+        assert!(!holds(resumed.fence()).await, "a deposed leader that was resumed without its revision");
         assert!(!holds(election.fence()).await, "before the leader knows of its loss");
         assert_eq!(election.proclaim("still here").await, Err(Error::NotLeader));
         assert!(!holds(election.fence()).await, "after the leader has learned of its loss");
