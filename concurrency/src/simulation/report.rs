@@ -54,6 +54,9 @@ impl Row {
 
 /// A longer trace is printed without its middle, unless the format is `{:#}`.
 const MAX_ROWS_SHOWN: usize = 200;
+/// A trace of at most so many events is printed whole, because lines that differ only in their numbers may be
+/// what explains the failure.
+const MAX_EVENTS_UNFOLDED: usize = 60;
 /// How often a pattern of lines appears before its repetitions may be folded.
 const REPETITIONS_SHOWN: usize = 2;
 /// Fewer repetitions are not worth folding.
@@ -124,11 +127,12 @@ impl Trace {
     }
 }
 
-/// Folds repeated events, and prints at most 200 lines. The format `{:#}` prints all events.
+/// Folds the repeated events of a long trace, and prints at most 200 lines. The format `{:#}` prints all events.
 impl fmt::Display for Trace {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let rows = if f.alternate() { (0..self.len()).map(Row::Event).collect() } else { self.folded_rows() };
-        if f.alternate() || rows.len() <= MAX_ROWS_SHOWN {
+        let is_whole = f.alternate() || self.len() <= MAX_EVENTS_UNFOLDED;
+        let rows = if is_whole { (0..self.len()).map(Row::Event).collect() } else { self.folded_rows() };
+        if is_whole || rows.len() <= MAX_ROWS_SHOWN {
             return self.write_rows(f, &rows);
         }
         let (first, rest) = rows.split_at(MAX_ROWS_SHOWN / 2);

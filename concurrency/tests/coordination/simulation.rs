@@ -295,6 +295,17 @@ fn a_trace_folds_repeated_lines_but_no_faults() {
 }
 
 #[test]
+fn a_short_trace_shows_writes_that_differ_only_in_their_numbers() {
+    let trace = run(async |_, kv| {
+        for account in 0..10 {
+            let balance = if account == 5 { "9999" } else { "100" };
+            kv.put(format!("account/{account}"), balance).await.unwrap();
+        }
+    });
+    assert!(trace.to_string().contains("9999"), "{trace}");
+}
+
+#[test]
 fn a_long_trace_is_printed_without_its_middle() {
     let trace = run(async |cluster, _| (1..=300).for_each(|length| cluster.note("x".repeat(length))));
     assert!(trace.to_string().contains("(100 events are not shown)"));
