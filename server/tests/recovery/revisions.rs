@@ -114,6 +114,30 @@ async fn a_restored_member_waits_for_nobody_after_an_interrupted_forced_start() 
     cluster.assert_everywhere("key", Some("saved")).await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
+async fn a_member_that_is_forced_before_its_restore_is_complete_stays_behind_the_clock() {
+    if !require_ours() {
+        return;
+    }
+    let mut cluster = Cluster::start(3).await;
+    cluster.put_everywhere("key", "saved").await;
+    let file = cluster.backup(0).await;
+    cluster.restore(&file, &[0, 1, 2], &[]);
+    cluster.start_together(&[0, 1, 2]).await;
+    // This backup's revision came from the clock, so the provisional one after it is a day ahead.
+    let saved = revision(&mut cluster, 0).await;
+    let file = cluster.backup(0).await;
+    cluster.restore(&file, &[0, 1, 2], &[]);
+    cluster.force_new(0).await;
+    cluster.assert_everywhere("key", Some("saved")).await;
+    let forced = revision(&mut cluster, 0).await;
+    assert!((saved + 1..saved + 1_000_000_000).contains(&forced), "{forced} after {saved}");
+    cluster.kill(0);
+    cluster.restart(0).await;
+    assert_eq!(revision(&mut cluster, 0).await, forced);
+}
+
 /// Restores all members with `options`, except that the last one gets `odd_options`, and starts the others.
 pub(super) async fn restore_with_odd_member(cluster: &mut Cluster, options: &[&str], odd_options: &[&str]) {
     cluster.put_everywhere("key", "saved").await;

@@ -23,6 +23,9 @@ pub(super) struct ForcedData {
     pub(super) machine: Machine,
     /// A compaction that was interrupted.
     pub(super) compaction: Option<Compaction>,
+    /// The revision that a restore has left, if the members have not replaced it. The bump replaces it too, because
+    /// it may be ahead of the clock, at which a later restore would continue.
+    pub(super) provisional: Option<i64>,
 }
 
 impl ForcedData {
@@ -34,10 +37,11 @@ impl ForcedData {
         snapshots: &SnapStore,
         max_learners: usize,
     ) -> Result<(), FatalError> {
-        let ForcedData { member_id, committed, machine, compaction } = self;
+        let ForcedData { member_id, committed, machine, compaction, provisional } = self;
         let buffer = machine.buffer();
         let mut membership = Membership::stored(buffer)?;
-        finish(compaction, buffer)?;
+        // The compaction of a provisional revision is dropped. That of the bump covers the same records.
+        finish(compaction.filter(|_| provisional.is_none()), buffer)?;
         for entry in entries.read(machine.applied()?.index + 1..=committed) {
             let entry = entry?;
             let at = Applied { index: entry.index(), term: entry.term() };
@@ -60,7 +64,12 @@ impl ForcedData {
         }
         // The process that stored the marker may have died before it rewrote the log.
         if membership.members.keys().eq([&member_id]) {
-            let revision = bump::safe_revision(machine.store().revision(), bump::clock(SystemTime::now()));
+            let mut newest = machine.store().revision();
+            if provisional == Some(newest) {
+                bump::withdraw(buffer, newest)?;
+                newest -= bump::MARGIN;
+            }
+            let revision = bump::safe_revision(newest, bump::clock(SystemTime::now()));
             bump::in_place(buffer, revision)?;
             replace_log(buffer, snapshots, &mut wal)?;
             tracing::warn!(

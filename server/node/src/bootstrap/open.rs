@@ -29,7 +29,11 @@ use super::{
     members::{self, MemberStart},
     rollback::Rollback,
 };
-use crate::{DataError, FatalError, advice::overrule, coordination::restore::Restore};
+use crate::{
+    DataError, FatalError,
+    advice::overrule,
+    coordination::restore::{Restore, provisional_revision},
+};
 use oxetcd_config::ClusterConfig;
 use oxetcd_consensus::{
     Disk, Node, NodeConfig, OsDisk, SnapStore, Wal, WalOptions, internal::WalEntries, raftpb::HardState,
@@ -180,8 +184,13 @@ pub(crate) fn boot(
     if !Marker::BumpPending.exists(&snap_dir) {
         return Ok(booted);
     }
+    let provisional = provisional_revision(&snap_dir, &booted);
+    if provisional.is_some() {
+        checksum_file::remove(&snap_dir)
+            .map_err(|source| DataError::CleanUp { dir: snap_dir.clone(), source })?;
+    }
     let Booted { is_forced, member_id, node, wal, machine, compaction, snapshots, .. } = booted;
-    let data = ForcedData { member_id, committed: node.commit(), machine, compaction };
+    let data = ForcedData { member_id, committed: node.commit(), machine, compaction, provisional };
     data.bump(wal.writer, wal.entries, &snapshots.store, options.cluster.max_learners)?;
     Marker::BumpPending.clear(&snap_dir).map_err(|source| DataError::CleanUp { dir: snap_dir, source })?;
     Ok(Booted { is_forced, ..open(options, cache_limit_bytes, None)? })

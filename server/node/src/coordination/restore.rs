@@ -54,6 +54,26 @@ struct Stored {
     vote: Vote,
 }
 
+impl Stored {
+    /// Reads the file in `snap_dir`. If it is still empty, `booted` has the data that `etcdutl` has written.
+    fn load(snap_dir: &Path, booted: &Booted) -> Option<Stored> {
+        if let Ok(stored) = serde_json::from_str::<Stored>(&Marker::Restored.note(snap_dir)?) {
+            return Some(stored);
+        }
+        let provisional = booted.machine.store().bump_revision()?;
+        let restore = Restore { cluster_id: booted.cluster_id, index: booted.snapshots.index, provisional };
+        Some(Stored { restore, vote: Vote::default() })
+    }
+}
+
+/// The revision of the member in `snap_dir`, if that is still provisional, so that no client has seen it here.
+pub(crate) fn provisional_revision(snap_dir: &Path, booted: &Booted) -> Option<i64> {
+    let Stored { restore, vote } = Stored::load(snap_dir, booted)?;
+    let is_unchanged =
+        is_fresh(booted.node.term()) && booted.machine.store().revision() == restore.provisional;
+    (is_unchanged && vote.chosen != Some(Decision::Keep)).then_some(restore.provisional)
+}
+
 /// The body of a request to [`RESTORE`]. The response is a [`Vote`].
 #[derive(Serialize, Deserialize)]
 struct Message {
@@ -78,16 +98,7 @@ pub struct RestoreAgreement {
 impl RestoreAgreement {
     /// The agreement of the member in `snap_dir`; `None` if it takes no part in one.
     pub(crate) fn load(snap_dir: &Path, booted: &Booted) -> Option<Arc<Self>> {
-        let stored = serde_json::from_str::<Stored>(&Marker::Restored.note(snap_dir)?);
-        let Stored { restore, vote } = match stored {
-            Ok(stored) => stored,
-            Err(_) => {
-                let provisional = booted.machine.store().bump_revision()?;
-                let restore =
-                    Restore { cluster_id: booted.cluster_id, index: booted.snapshots.index, provisional };
-                Stored { restore, vote: Vote::default() }
-            }
-        };
+        let Stored { restore, vote } = Stored::load(snap_dir, booted)?;
         let agreement =
             RestoreAgreement { path: Marker::Restored.path(snap_dir), restore, vote: Mutex::new(vote) };
         let takes_part = vote.chosen.is_some() || agreement.is_pending(booted);
