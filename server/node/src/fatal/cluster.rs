@@ -100,7 +100,8 @@ pub enum MembershipError {
     #[error(
         "this member differs from the others, and its log begins with a restore {}. All members of a restored \
          cluster need the same snapshot and the same --bump-revision, whose default differs between etcd's etcdutl and \
-         oxetcd's. If this one had another, replace it, or restore all members again. In detail: {diverged}",
+         oxetcd's. If this one had another, or missed the last restore, replace it, or restore all members again. \
+         In detail: {diverged}",
         bumped_to.map_or("that did not bump the revision".to_owned(), |to| format!("that bumped the revision to {to}"))
     )]
     RestoredDifferently { diverged: Box<MembershipError>, bumped_to: Option<i64> },
