@@ -4,8 +4,8 @@
 //! So no member can get the entry without the bumped database. The decision is on disk before this begins, and the
 //! snapshot is recorded last. After a crash in between, all of this is repeated.
 
-use super::{Booted, forced_bump::replace_log, open::OpenedWal};
-use crate::{DataError, FatalError, coordination::restore::Restore};
+use super::{Booted, forced_bump::replace_log, open::OpenedWal, restore_vote::Restore};
+use crate::{DataError, FatalError};
 use bytes::Bytes;
 use oxetcd_consensus::raftpb::{Entry, HardState};
 use oxetcd_datadir::{bump, checksum_file};

@@ -27,6 +27,7 @@ pub(crate) mod markers;
 pub(crate) mod members;
 mod metered_disk;
 mod open;
+pub(crate) mod restore_vote;
 mod rollback;
 mod stop_export;
 

@@ -27,13 +27,10 @@ use super::{
     log::{Log, create, exists, reopen},
     markers,
     members::{self, MemberStart},
+    restore_vote::{Restore, provisional_revision},
     rollback::Rollback,
 };
-use crate::{
-    DataError, FatalError,
-    advice::overrule,
-    coordination::restore::{Restore, provisional_revision},
-};
+use crate::{DataError, FatalError, advice::overrule};
 use oxetcd_config::ClusterConfig;
 use oxetcd_consensus::{
     Disk, Node, NodeConfig, OsDisk, SnapStore, Wal, WalOptions, internal::WalEntries, raftpb::HardState,

@@ -1,13 +1,13 @@
-//! The host of the [agreement on a restored cluster's revision](oxetcd_gate::restore): it stores this member's vote
-//! in the file `member/restored`, and exchanges votes with the peers.
-//!
-//! `etcdutl` leaves that file empty. It stays after the decision, so that a member which is restored much later
-//! still learns the decision, and needs no copy of the leader's database.
+//! The host of the [agreement on a restored cluster's revision](oxetcd_gate::restore): it stores this member's vote,
+//! and exchanges votes with the peers.
 
 use super::lists::{has_served, parse_list};
 use crate::{
     DataLoss, FatalError, MembershipError,
-    bootstrap::Booted,
+    bootstrap::{
+        Booted,
+        restore_vote::{Restore, Stored},
+    },
     peer::{PeerClient, PeerRequest, routes::RESTORE},
 };
 use futures::{StreamExt, stream::FuturesUnordered};
@@ -36,43 +36,6 @@ const OUTSIDER_PATIENCE: Duration = Duration::from_secs(3);
 /// How long the announcement of the decision may take. A member that misses it asks again.
 const ANNOUNCEMENT_TIMEOUT: Duration = Duration::from_millis(300);
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
-
-/// What identifies a restore. Members that differ in it are outsiders to each other.
-#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Restore {
-    cluster_id: u64,
-    /// The index of the snapshot with which the restored log begins.
-    pub(crate) index: u64,
-    /// The revision that `etcdutl` has given the data.
-    pub(crate) provisional: i64,
-}
-
-/// The content of the file.
-#[derive(Serialize, Deserialize)]
-struct Stored {
-    restore: Restore,
-    vote: Vote,
-}
-
-impl Stored {
-    /// Reads the file in `snap_dir`. If it is still empty, `booted` has the data that `etcdutl` has written.
-    fn load(snap_dir: &Path, booted: &Booted) -> Option<Stored> {
-        if let Ok(stored) = serde_json::from_str::<Stored>(&Marker::Restored.note(snap_dir)?) {
-            return Some(stored);
-        }
-        let provisional = booted.machine.store().bump_revision()?;
-        let restore = Restore { cluster_id: booted.cluster_id, index: booted.snapshots.index, provisional };
-        Some(Stored { restore, vote: Vote::default() })
-    }
-}
-
-/// The revision of the member in `snap_dir`, if that is still provisional, so that no client has seen it here.
-pub(crate) fn provisional_revision(snap_dir: &Path, booted: &Booted) -> Option<i64> {
-    let Stored { restore, vote } = Stored::load(snap_dir, booted)?;
-    let is_unchanged =
-        is_fresh(booted.node.term()) && booted.machine.store().revision() == restore.provisional;
-    (is_unchanged && vote.chosen != Some(Decision::Keep)).then_some(restore.provisional)
-}
 
 /// The body of a request to [`RESTORE`]. The response is a [`Vote`].
 #[derive(Serialize, Deserialize)]
