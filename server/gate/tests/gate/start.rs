@@ -235,3 +235,24 @@ fn a_sole_voter_does_not_outvote_its_learner() {
     assert_eq!((start(&host), &*host.effects()), (Err(Stop::NoMajority), ""));
     assert_eq!((host.run(host.gate(None).check_again(&host)), &*host.effects()), (Some(Ok(())), "alarm"));
 }
+
+#[test]
+fn a_restored_peer_that_runs_etcd_gets_the_alarm_for_another_revision() {
+    let official = |script| Script { rank: Rank::OfficialFollower, ..script };
+    // The peer, whether its check is complete, and the effects.
+    let cases = [
+        (official(has(SAME)), true, ""),
+        (official(has(LAGGING)), true, "alarm for 2"),
+        (official(has(COMPACTED)), true, "alarm for 2"),
+        (official(leaderless(LAGGING)), false, ""),
+        (FROZEN, false, ""),
+        // A member that runs oxetcd stops itself.
+        (has(LAGGING), true, ""),
+    ];
+    for (number, (peer, is_complete, effects)) in cases.into_iter().enumerate() {
+        let host = Scripted::beside(&[peer, has(SAME)]);
+        let peer = host.other_voters().0.remove(0);
+        let checked = host.run(host.gate(None).check_restored_peer(&host, &peer));
+        assert_eq!((checked == Some(true), &*host.effects()), (is_complete, effects), "case {number}");
+    }
+}
