@@ -82,7 +82,10 @@ impl<'a> Writer<'a> {
 
     /// Applies `plan` in one transaction. Returns `false` if it is too large for that.
     pub(super) async fn apply_at_once(&mut self, plan: &mut Plan) -> Result<bool, ReconcileError> {
-        match self.write(&plan.writes()?.collect::<Result<Vec<_>, _>>()?).await {
+        let bar = progress::phase("Writing", plan.summary.writes());
+        let result = self.write(&plan.writes()?.collect::<Result<Vec<_>, _>>()?).await;
+        bar.set_position(self.written);
+        match result {
             Err(ReconcileError::Cluster(error)) if is_too_large(&error) => Ok(false),
             result => result.map(|()| true),
         }
