@@ -14,7 +14,8 @@
 use super::Text;
 use http::{Request, StatusCode};
 use oxetcd_config::{Config, Url, parse_urls};
-use oxetcd_node::Node;
+use oxetcd_datadir::Member;
+use oxetcd_node::{Node, RestoreAgreement};
 use oxetcd_tls::{ClientCertificate, Identity};
 use oxetcd_transport::server::Remote;
 use std::{
@@ -38,6 +39,53 @@ pub(crate) struct PeerCertificates {
     /// The client-only certificate with which each member was last admitted. Many requests of a member do not
     /// name their sender.
     recognized: Mutex<HashMap<u64, ClientCertificate>>,
+}
+
+/// The members and users that a process knows.
+pub(super) trait Roster {
+    fn member_id(&self) -> u64;
+    fn members(&self) -> Vec<Member>;
+    /// Whether authentication is enabled, and `name` is a user without the root role.
+    fn is_restricted(&self, name: &str) -> bool;
+    /// Whether authentication is disabled, or `name` is a user with the root role.
+    fn is_unrestricted(&self, name: &str) -> bool;
+}
+
+impl Roster for Node {
+    fn member_id(&self) -> u64 {
+        Node::member_id(self)
+    }
+
+    fn members(&self) -> Vec<Member> {
+        self.cluster().members()
+    }
+
+    fn is_restricted(&self, name: &str) -> bool {
+        self.users().is_restricted(name)
+    }
+
+    fn is_unrestricted(&self, name: &str) -> bool {
+        self.users().is_unrestricted(name)
+    }
+}
+
+/// A restored member takes votes before it runs.
+impl Roster for RestoreAgreement {
+    fn member_id(&self) -> u64 {
+        RestoreAgreement::member_id(self)
+    }
+
+    fn members(&self) -> Vec<Member> {
+        RestoreAgreement::members(self).to_vec()
+    }
+
+    fn is_restricted(&self, name: &str) -> bool {
+        RestoreAgreement::is_restricted(self, name)
+    }
+
+    fn is_unrestricted(&self, name: &str) -> bool {
+        RestoreAgreement::is_unrestricted(self, name)
+    }
 }
 
 /// What the certificate of a request means for it.
@@ -66,27 +114,27 @@ impl PeerCertificates {
         }
     }
 
-    pub(super) fn judge<B>(&self, node: &Node, request: &Request<B>) -> Verdict {
+    pub(super) fn judge<B>(&self, roster: &dyn Roster, request: &Request<B>) -> Verdict {
         let identity = request.extensions().get::<Arc<Identity>>();
         let Some(certificate) = identity.and_then(|identity| identity.certificate.as_ref()) else {
             return Verdict::Admitted;
         };
         let name = certificate.common_name().unwrap_or_default();
-        if self.has_allowed_names || node.users().is_unrestricted(name) {
+        if self.has_allowed_names || roster.is_unrestricted(name) {
             return Verdict::Admitted;
         }
-        let is_user = node.users().is_restricted(name);
+        let is_user = roster.is_restricted(name);
         if !is_user && (!certificate.is_client_only() || self.is_recognized(certificate)) {
             return Verdict::Admitted;
         }
 
-        let members = node.cluster().members();
+        let members = roster.members();
         let names_a_members_host = |certificate: &ClientCertificate| {
             let mut urls = members.iter().flat_map(|member| parsed(&member.peer_urls));
             urls.any(|url| certificate.names_host(url.host()))
         };
         let sender = sender_of(request).and_then(|id| members.iter().find(|member| member.id == id));
-        let sender = sender.filter(|sender| sender.id != node.member_id());
+        let sender = sender.filter(|sender| sender.id != roster.member_id());
         let admit = || {
             self.remember(sender.map(|sender| sender.id), certificate);
             Verdict::Admitted

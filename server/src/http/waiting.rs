@@ -1,6 +1,6 @@
 //! All routes of a process that waits for its peers before it can run as a member. It is alive, but not ready.
 
-use super::{Access, EXPOSITION, Role, Text, restore};
+use super::{Access, EXPOSITION, PeerCertificates, Role, Text, peer_certificate::Verdict, restore};
 use http::StatusCode;
 use hyper::{Request, body::Incoming};
 use oxetcd_metrics::Metrics;
@@ -25,10 +25,33 @@ pub(crate) struct WaitingHttp {
     pub(crate) wait: Wait,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) access: Access,
+    pub(crate) certificates: PeerCertificates,
     pub(crate) role: Role,
 }
 
 impl WaitingHttp {
+    /// Takes a vote on the restored revision, unless the caller's certificate is a client's.
+    fn vote(
+        self: Arc<Self>,
+        agreement: Arc<RestoreAgreement>,
+        request: Request<Incoming>,
+        remote: Remote,
+    ) -> ResponseFuture {
+        let verdict = self.certificates.judge(&*agreement, &request);
+        Box::pin(async move {
+            let refusal = match verdict {
+                Verdict::Admitted => None,
+                Verdict::Refused(refusal) => Some(refusal),
+                Verdict::DependsOnAddress(claim) => self.certificates.refusal_by_address(claim, remote).await,
+            };
+            let response = match refusal {
+                Some(refusal) => Drained::serve(request, |_| boxed(async { refusal.into_response() })),
+                None => restore::serve(agreement, request),
+            };
+            response.await
+        })
+    }
+
     fn route<B>(&self, request: &Request<B>) -> Text {
         let unavailable = |reason: String| Text::error(StatusCode::SERVICE_UNAVAILABLE, reason);
         match (self.role, request.uri().path(), &self.wait) {
@@ -53,13 +76,18 @@ impl WaitingHttp {
 }
 
 impl Handler for WaitingHttp {
-    fn handle(self: &Arc<Self>, request: Request<Incoming>, _: Remote, _: Option<Account>) -> ResponseFuture {
+    fn handle(
+        self: &Arc<Self>,
+        request: Request<Incoming>,
+        remote: Remote,
+        _: Option<Account>,
+    ) -> ResponseFuture {
         let response = match (self.access.intercept(&request), &self.wait) {
             (Some(intercepted), _) => intercepted,
             (None, Wait::Restore(agreement))
                 if self.role == Role::Peer && request.uri().path() == RESTORE =>
             {
-                return restore::serve(agreement.clone(), request);
+                return self.clone().vote(agreement.clone(), request, remote);
             }
             (None, _) => self.route(&request).into_response(),
         };

@@ -3,7 +3,7 @@
 use super::{MemberRuntime, net_limits, sockets::Sockets};
 use crate::{
     Error,
-    http::{Access, Role, Wait, WaitingHttp},
+    http::{Access, PeerCertificates, Role, Wait, WaitingHttp},
 };
 use oxetcd_node::{FatalError, OpenedNode, PreparedNode, check_auth_tokens};
 use oxetcd_transport::server::serve;
@@ -58,8 +58,14 @@ impl Listeners {
         let closing = CancellationToken::new();
         for (listeners, role) in [(sockets.peer, Role::Peer), (sockets.metrics, Role::Metrics)] {
             let access = Access::of(node.config());
-            let http =
-                Arc::new(WaitingHttp { wait: wait.clone(), metrics: node.metrics().clone(), access, role });
+            let certificates = PeerCertificates::of(node.config());
+            let http = Arc::new(WaitingHttp {
+                wait: wait.clone(),
+                metrics: node.metrics().clone(),
+                access,
+                certificates,
+                role,
+            });
             for listener in listeners {
                 servers.spawn(serve(listener, http.clone(), net_limits(node.config()), closing.clone()));
             }

@@ -11,7 +11,7 @@ use crate::{
     peer::{PeerClient, PeerRequest, routes::RESTORE},
 };
 use futures::{StreamExt, stream::FuturesUnordered};
-use http::StatusCode;
+use http::{HeaderName, HeaderValue, StatusCode};
 use oxetcd_datadir::Marker;
 use oxetcd_gate::{
     boot::is_fresh,
@@ -21,6 +21,7 @@ use oxetcd_machine::{Member, bump};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::{
+    collections::BTreeMap,
     io,
     ops::Range,
     path::{Path, PathBuf},
@@ -56,14 +57,29 @@ pub struct RestoreAgreement {
     path: PathBuf,
     restore: Restore,
     vote: Mutex<Vote>,
+    member_id: u64,
+    members: Vec<Member>,
+    /// For each restored user, whether it has the root role. `None` if authentication is disabled.
+    users: Option<BTreeMap<String, bool>>,
 }
 
 impl RestoreAgreement {
     /// The agreement of the member in `snap_dir`; `None` if it takes no part in one.
     pub(crate) fn load(snap_dir: &Path, booted: &Booted) -> Option<Arc<Self>> {
         let Stored { restore, vote } = Stored::load(snap_dir, booted)?;
-        let agreement =
-            RestoreAgreement { path: Marker::Restored.path(snap_dir), restore, vote: Mutex::new(vote) };
+        let auth = booted.machine.auth();
+        let with_role = |name: String| {
+            let is_root = auth.has_role(&name, "root");
+            (name, is_root)
+        };
+        let agreement = RestoreAgreement {
+            path: Marker::Restored.path(snap_dir),
+            restore,
+            vote: Mutex::new(vote),
+            member_id: booted.member_id,
+            members: booted.machine.members().list(),
+            users: auth.is_enabled().then(|| auth.users().into_iter().map(with_role).collect()),
+        };
         let takes_part = vote.chosen.is_some() || agreement.is_pending(booted);
         (restore.cluster_id == booted.cluster_id && takes_part).then(|| Arc::new(agreement))
     }
@@ -74,13 +90,33 @@ impl RestoreAgreement {
         let is_as_restored = booted.snapshots.index == self.restore.index && is_fresh(booted.node.term());
         let is_kept = self.vote.lock().chosen == Some(Decision::Keep);
         // A forced start has removed the others, and has bumped the revision itself.
-        let is_alone = booted.is_forced || booted.machine.members().list().len() < 2;
+        let is_alone = booted.is_forced || self.members.len() < 2;
         is_as_restored && !is_kept && !is_alone && !booted.home.is_volatile()
     }
 
     /// The id of the restored cluster.
     pub fn cluster_id(&self) -> u64 {
         self.restore.cluster_id
+    }
+
+    /// This member's id.
+    pub fn member_id(&self) -> u64 {
+        self.member_id
+    }
+
+    /// The restored members, this one included.
+    pub fn members(&self) -> &[Member] {
+        &self.members
+    }
+
+    /// As [`Users::is_restricted`](crate::Users::is_restricted), in the restored data.
+    pub fn is_restricted(&self, name: &str) -> bool {
+        self.users.as_ref().is_some_and(|users| users.get(name) == Some(&false))
+    }
+
+    /// As [`Users::is_unrestricted`](crate::Users::is_unrestricted), in the restored data.
+    pub fn is_unrestricted(&self, name: &str) -> bool {
+        self.users.as_ref().is_none_or(|users| users.get(name) == Some(&true))
     }
 
     pub(crate) fn restore(&self) -> Restore {
@@ -121,9 +157,6 @@ impl RestoreAgreement {
 /// A restored member as a proposer.
 pub(crate) struct Proposing<'a> {
     pub(crate) agreement: &'a Arc<RestoreAgreement>,
-    pub(crate) id: u64,
-    /// The other restored members.
-    pub(crate) peers: Vec<Member>,
     pub(crate) client: &'a PeerClient,
     pub(crate) request_timeout: Duration,
 }
@@ -143,11 +176,14 @@ impl Proposing<'_> {
                 return Ok(decision);
             }
             // The member's own promise is stored before anybody sees the ballot, so no round is used twice.
-            let mut next = Some(Request::Prepare(Ballot { round: vote.promised.round + 1, member: self.id }));
+            let mut next = Some(Request::Prepare(Ballot {
+                round: vote.promised.round + 1,
+                member: self.agreement.member_id,
+            }));
             while let Some(request) = next {
                 if let Request::Chosen(decision) = request {
                     self.agreement.vote_on(request).await?;
-                    let asked = self.peers.iter().map(|peer| self.ask(peer, request));
+                    let asked = self.peers().map(|peer| self.ask(peer, request));
                     let _ = timeout(ANNOUNCEMENT_TIMEOUT, futures::future::join_all(asked)).await;
                     return Ok(decision);
                 }
@@ -171,8 +207,8 @@ impl Proposing<'_> {
     ) -> Result<Option<Request>, FatalError> {
         let own = self.agreement.vote_on(request).await?;
         let mut answers = Answers { votes: vec![own], outsiders: 0 };
-        let mut asked: FuturesUnordered<_> = self.peers.iter().map(|peer| self.ask(peer, request)).collect();
-        let members = self.peers.len() + 1;
+        let mut asked: FuturesUnordered<_> = self.peers().map(|peer| self.ask(peer, request)).collect();
+        let members = self.agreement.members.len();
         while let Some(answer) = asked.next().await {
             match answer? {
                 Answer::Vote(vote) => answers.votes.push(vote),
@@ -200,10 +236,22 @@ impl Proposing<'_> {
         Ok(None)
     }
 
+    fn peers(&self) -> impl Iterator<Item = &Member> {
+        self.agreement.members.iter().filter(|member| member.id != self.agreement.member_id)
+    }
+
+    /// Names this member as the sender of `request`, by which a peer can tell its certificate from a client's.
+    fn own(&self, request: PeerRequest) -> PeerRequest {
+        let id = HeaderValue::try_from(format!("{:x}", self.agreement.member_id));
+        let id = id.expect("hexadecimal digits are valid in a header");
+        request.with_header(HeaderName::from_static("x-server-from"), id).within(self.request_timeout)
+    }
+
     async fn ask(&self, peer: &Member, request: Request) -> Result<Answer, FatalError> {
         let restore = self.agreement.restore;
+        let id = self.agreement.member_id;
         let body = serde_json::to_vec(&Message { restore, request }).unwrap_or_default();
-        let question = PeerRequest::post(RESTORE, "application/json", body).within(self.request_timeout);
+        let question = self.own(PeerRequest::post(RESTORE, "application/json", body));
         let Ok(reply) =
             self.client.ask_any(&peer.peer_urls, &question.within_cluster(restore.cluster_id)).await
         else {
@@ -222,14 +270,14 @@ impl Proposing<'_> {
         };
         // The peer may be a forgotten member of the cluster from before this restore, and its decision may be that
         // of an earlier restore of the same backup. Its member list shows that.
-        let question = PeerRequest::get("/members").within(self.request_timeout);
+        let question = self.own(PeerRequest::get("/members"));
         let Ok(reply) = self.client.ask_any(&peer.peer_urls, &question).await else {
             return Ok(Answer::Silence);
         };
         match parse_list(&reply) {
             Ok(list) if list.cluster_id != restore.cluster_id => Ok(Answer::Silence),
-            Ok(list) if has_served(self.id, [&list]) => {
-                Err(MembershipError::DataLoss { id: self.id, kind: DataLoss::Restored }.into())
+            Ok(list) if has_served(id, [&list]) => {
+                Err(MembershipError::DataLoss { id, kind: DataLoss::Restored }.into())
             }
             Ok(_) => Ok(vote.map_or(Answer::Outsider, Answer::Vote)),
             // A peer that has no list yet has not joined raft.

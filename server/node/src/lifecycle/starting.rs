@@ -201,12 +201,8 @@ impl OpenedNode {
             }
             (data, agreement) => return Ok(OpenedNode { prepared, data, agreement }),
         };
-        let id = booted.member_id;
-        let mut peers = booted.machine.members().list();
-        peers.retain(|member| member.id != id);
         let request_timeout = prepared.config.raft.request_timeout();
-        let proposing =
-            Proposing { agreement: &agreement, id, peers, client: &prepared.client, request_timeout };
+        let proposing = Proposing { agreement: &agreement, client: &prepared.client, request_timeout };
         match proposing.decide().await? {
             Decision::Bump(revision) => {
                 let restore = agreement.restore();

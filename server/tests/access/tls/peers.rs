@@ -5,10 +5,14 @@ use crate::{
         pki::{Pki, data_dir, strs, subject},
         talk::{HOST, get, http},
     },
-    harness::cluster::{Cluster, program, require_ours},
+    harness::{
+        cluster::{Cluster, program, require_ours},
+        recovery::etcdutl,
+    },
     support::Server,
 };
 use etcd_client::{Client, ConnectOptions, MemberAddOptions};
+use oxetcd_testkit::Process;
 use std::{fs, process::Command};
 
 fn password_flags(pki: &Pki) -> [String; 2] {
@@ -31,7 +35,8 @@ async fn certificates_of_deleted_users_and_nameless_ones_are_refused() {
 
     // A new member asks from its own address. Naming a member at another address does not help.
     let learner = || Some(MemberAddOptions::new().with_is_learner());
-    let far = root.member_add(["unixs://elsewhere:2380"], learner()).await.expect("added");
+    let elsewhere = format!("https://{}", oxetcd_testkit::free_address()).replace("127.0.0.1", "0.0.0.0");
+    let far = root.member_add([elsewhere], learner()).await.expect("added");
     let far = far.member().expect("a member").id();
     let id = format!("{far:x}");
     let claim = [HOST, ("X-Server-From", &*id)];
@@ -41,6 +46,29 @@ async fn certificates_of_deleted_users_and_nameless_ones_are_refused() {
     let near = format!("https://{}", oxetcd_testkit::free_address());
     root.member_add([near], learner()).await.expect("added");
     assert_eq!(get(server.peer(), &pki.caller("client"), "/members").await.unwrap().0, 200);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
+async fn a_restored_member_takes_no_vote_from_a_client() {
+    let pki = Pki::new();
+    let source = Server::start(&pki.path("source"), &strs(&password_flags(&pki)));
+    source.terminate();
+    let [own, other] = [(); 2].map(|()| oxetcd_testkit::free_address().to_string());
+    let database = pki.text("source/member/snap/db");
+    let members = format!("--initial-cluster=default=https://{own},other=https://{other}");
+    let advertised = format!("--initial-advertise-peer-urls=https://{own}");
+    let restore = ["snapshot", "restore", &database, "--skip-hash-check", &members, &advertised];
+    etcdutl(&program(), &restore, &data_dir(&pki));
+
+    let flags = [pki.peer_flags(), vec![format!("--listen-peer-urls=https://{own}")]].concat();
+    let waiting = Process::spawn(Server::command(&data_dir(&pki), &strs(&flags)));
+    waiting.wait_for_log("waiting for a majority of the restored members");
+    // A member's request gets further, to the check of its cluster id.
+    for (name, expected) in [("client", 403), ("server", 412)] {
+        let answer = http(&own, &pki.caller(name), "POST /members/restore", &[HOST], "").await.unwrap();
+        assert_eq!(answer.status, expected, "{name}");
+    }
 }
 
 /// A member that was down does not know the hosts of those that were added or moved meanwhile. It learns them only
