@@ -108,6 +108,8 @@ async fn our_tools_and_engines_do_not_trigger_takeover_checks() {
     let mut batch = Batch::new();
     batch.put(Table::AuthUsers, &user[2..], user);
     Bolt::open(snap(dir.path()).join("db")).unwrap().commit(&batch, Durability::Synced).unwrap();
+    // etcd would have added the user by a log entry, which voids the checksum of the earlier data.
+    oxetcd_datadir::checksum_file::remove(&snap(dir.path())).unwrap();
     let serves = async |flags: &[&str]| {
         let server = Server::start(dir.path(), flags);
         assert_eq!(state_of(&server).await, state);
