@@ -77,27 +77,29 @@ impl Cuts {
 
 #[derive(Args)]
 pub(crate) struct Life {
-    /// Duration; each kind of cluster is tested at least once.
+    /// For how long new clusters are started.
     #[arg(long, default_value_t = 60)]
     minutes: u64,
     /// The first seed; each cluster has the next one. Random by default, and printed.
     #[arg(long)]
     seed: Option<u32>,
-    /// Official releases that share a cluster with ours, in turn; built with Go.
+    /// Official releases that share a cluster with ours; built with Go.
     #[arg(long, value_delimiter = ',', default_values = ["3.5.33", "3.6.18", official::CURRENT])]
     releases: Vec<String>,
 }
 
 impl Life {
-    /// Runs `server/tests/failures/random_events.rs` with our members alone, and beside official ones.
+    const TEST: &str = "lives_with_any_features_match_the_model_external";
+
+    /// Runs `server/tests/failures/random_events`, in which each seed chooses the features of a cluster.
     pub(crate) fn run(&self) -> Result<()> {
-        let mut beside = vec![build::debug()?.join("etcd")];
+        let mut beside = Vec::new();
         for release in &self.releases {
             beside.push(official::release(release)?.join("etcd"));
         }
-        Tests::Regular.run(
+        Tests::External.run(
             build::test("server")?
-                .args(["random_events::", "--nocapture"])
+                .args([Life::TEST, "--nocapture"])
                 .env("OXETCD_BESIDE", env::join_paths(beside)?)
                 .env("OXETCD_MINUTES", self.minutes.to_string())
                 .env("OXETCD_SEED", self.seed.unwrap_or_else(rand::random).to_string()),
@@ -109,7 +111,8 @@ impl Life {
     pub(crate) fn run_briefly() -> Result<()> {
         let official = official::current()?;
         let mut test = build::test("server")?;
-        test.args(["random_events::", "mixed_auth::", "mixed_newer::"]);
+        test.args([Life::TEST, "mixed_auth::", "mixed_newer::"]);
+        test.env("OXETCD_FEATURES", "official,v2,faults,membership,restores,forced-starts");
         Tests::All.run(test.env("OXETCD_BESIDE", official.join("etcd")).env("OXETCD_OFFICIAL", official))
     }
 }

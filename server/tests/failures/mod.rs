@@ -2,7 +2,6 @@
 
 mod barriers;
 mod both_logs;
-mod chaos;
 mod cluster_failpoints;
 mod code_paths;
 mod failover;

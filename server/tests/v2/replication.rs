@@ -6,36 +6,10 @@ use crate::harness::{
     network::Fault,
     v2::{self, Answer},
 };
-use fastrand::Rng;
-use oxetcd_testkit::{env_number, http::Streamed, poll};
+use oxetcd_testkit::{http::Streamed, poll};
 
 /// Frequent snapshots, with few log entries kept after each.
 const FLAGS: [&str; 4] = ["--snapshot-count", "50", "--snapshot-catchup-entries", "5"];
-/// Requests between two mishaps, and how many mishaps.
-const REQUESTS: usize = 60;
-const MISHAPS: u64 = 6;
-
-/// A random request. There are few key names, so that requests collide.
-fn request(rng: &mut Rng) -> (&'static str, String) {
-    let names = ["a", "b", "_c", "d"];
-    let mut path = String::from("/v2/keys");
-    for _ in 0..=rng.usize(..3) {
-        path.push('/');
-        path.push_str(names[rng.usize(..names.len())]);
-    }
-    let ttl = ["", "", "&ttl=0", "&ttl=1", "&ttl=2", "&ttl=1000"][rng.usize(..6)];
-    let value = rng.usize(..3);
-    match rng.usize(..9) {
-        0 => ("POST", format!("{path}?value={value}{ttl}")),
-        1 => ("PUT", format!("{path}?dir=true{ttl}")),
-        2 => ("PUT", format!("{path}?prevExist=true&value={value}{ttl}")),
-        3 => ("PUT", format!("{path}?prevValue={value}&value=0{ttl}")),
-        4 => ("PUT", format!("{path}?refresh=true&prevExist=true&ttl=2")),
-        5 => ("DELETE", format!("{path}?recursive=true")),
-        6 => ("DELETE", format!("{path}?prevValue={value}")),
-        _ => ("PUT", format!("{path}?value={value}{ttl}")),
-    }
-}
 
 /// Returns a member's v2 index and whole tree, by a quorum read. Remaining TTLs are left out, because they
 /// change with time.
@@ -114,43 +88,6 @@ async fn histories(cluster: &mut Cluster) -> Vec<Vec<String>> {
         all.push(history);
     }
     all
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "full tier"]
-async fn the_tree_is_the_same_on_all_members_after_random_histories_with_crashes() {
-    let seed = env_number::<u64>("OXETCD_SEED").unwrap_or(1);
-    eprintln!("OXETCD_SEED={seed}");
-    let mut rng = Rng::with_seed(seed);
-    let mut cluster = Cluster::start_with(&program(), 3, &FLAGS).await;
-    // The first write needs all members: each is asked whether it can read such entries.
-    let url = cluster.member(0).url();
-    answered(&url, "PUT", "/v2/keys/first?value=1").await;
-    let mut received = 0.0;
-    for _ in 0..env_number("OXETCD_STEPS").unwrap_or(MISHAPS) {
-        let victim = rng.usize(..3);
-        let harm = rng.usize(..3);
-        match harm {
-            0 => cluster.kill(victim),
-            1 => cluster.isolate(victim, Fault::Silent),
-            _ => {}
-        }
-        let others = cluster.others(if harm < 2 { std::slice::from_ref(&victim) } else { &[] });
-        for _ in 0..REQUESTS {
-            let through = others[rng.usize(..others.len())];
-            let (method, path) = request(&mut rng);
-            let url = cluster.member(through).url();
-            answered(&url, method, &path).await;
-        }
-        match harm {
-            0 => cluster.restart(victim).await,
-            1 => cluster.heal(),
-            _ => {}
-        }
-        assert_same(&mut cluster).await;
-        received += cluster.member(victim).metric(SNAPSHOTS_RECEIVED, "");
-    }
-    eprintln!("{received} snapshots received");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -5,7 +5,7 @@ use anyhow::{Result, ensure};
 use std::process::{Command, Stdio};
 
 /// The modules that wait longest for clusters and browsers. Only a release runs their part of the full tier.
-const SLOW_MODULES: [&str; 12] = [
+const SLOW_MODULES: [&str; 11] = [
     "recovery::archive::",
     "membership::autopilot::",
     "limits::container::",
@@ -13,7 +13,6 @@ const SLOW_MODULES: [&str; 12] = [
     "monitoring::doctor::",
     "failures::failover::",
     "api::leases::",
-    "failures::random_events::",
     "postgres::members::",
     "postgres::failover::",
     "recovery::supervised::",

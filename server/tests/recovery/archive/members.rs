@@ -12,7 +12,7 @@ use crate::harness::{
 };
 use jiff::Timestamp;
 
-pub(super) fn words(flags: &[String]) -> Vec<&str> {
+fn words(flags: &[String]) -> Vec<&str> {
     flags.iter().map(String::as_str).collect()
 }
 

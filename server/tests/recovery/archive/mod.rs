@@ -8,7 +8,6 @@ mod cost;
 mod damage;
 mod histories;
 mod members;
-mod random;
 mod s3;
 mod secrets;
 mod state;
