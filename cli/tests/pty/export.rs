@@ -122,8 +122,8 @@ fn truncated_or_padded_snapshot_is_reported() {
     assert!(store.command("snapshot save s.db").output_in_time().expect("it starts").status.success());
     let whole = std::fs::read(store.server.dir.path().join("s.db")).expect("a snapshot");
     for (file, is_read, message) in [
-        (&whole[..whole.len() - 10], false, "is truncated or padded"),
-        (&[&whole[..], b"\n"].concat(), false, "is truncated or padded"),
+        (&whole[..whole.len() - 10], false, "is damaged by truncation or padding"),
+        (&[&whole[..], b"\n"].concat(), false, "is damaged by truncation or padding"),
         (&whole[..whole.len() - 32], true, "Warning: the file has no checksum"),
     ] {
         store.file(file);

@@ -100,7 +100,7 @@ pub const GATES: &[Gate] = &[
     gate(
         "NonBlockingDefrag",
         Stage::Beta,
-        "Serve requests during defragmentation. A feature gate of etcd 3.8.",
+        "Serve requests during defragmentation, as etcd 3.8 will. Not a feature gate of etcd.",
     )
     .without_effect("defragmentation never blocks requests"),
     gate("PriorityRequest", Stage::Alpha, "Admit lease revocations, compactions and alarms under overload.")

@@ -277,7 +277,7 @@ pub enum DatadirError {
     MissingHash,
     /// The file has the length of neither a database nor a snapshot.
     #[error(
-        "{path} is truncated or padded: no snapshot has {bytes} bytes, so its checksum cannot be verified"
+        "{path} is damaged by truncation or padding: no snapshot has {bytes} bytes, so its checksum cannot be verified"
     )]
     SnapshotLength {
         /// The file.
