@@ -83,6 +83,35 @@ fn state(store: &Store) -> String {
     store.keys("/c/").into_iter().map(word).collect::<Vec<_>>().join(" ")
 }
 
+/// Reviews the sources `winner` and `loser`. The winner is applied just before the first of the loser's transactions
+/// for which `is_due` returns true. The loser, whose plan has `key`, must then fail and write nothing.
+fn race(
+    store: &Store,
+    winner: &str,
+    loser: &str,
+    key: &'static str,
+    is_due: impl Fn() -> bool + Send + Sync + 'static,
+) {
+    fs::write(store.server.dir.path().join("w"), file_of(winner)).expect("a file");
+    let source = if winner.is_empty() { "empty --dest-prefix" } else { "w --prefix" };
+    let winning = reviewed(store, &format!("import {source} /c/ --overwrite --prune"));
+    let winning = std::sync::Mutex::new(Some(store.command(&winning)));
+    store.file(file_of(loser));
+    let output = run_with_interference(store, &reviewed(store, DEPLOY), key, move || {
+        if is_due()
+            && let Some(mut command) = winning.lock().expect("no panic").take()
+        {
+            command.output_in_time().expect("it starts");
+        }
+    });
+    let problem = String::from_utf8_lossy(&output.stderr);
+    assert!(
+        output.status.code() == Some(1) && problem.starts_with("Error: conflict: "),
+        "{loser}: {problem}"
+    );
+    assert!(problem.ends_with("Nothing was changed.\n"), "{problem}");
+}
+
 #[test]
 #[ignore = "full tier"]
 fn of_two_guarded_deployments_only_one_writes() {
@@ -102,24 +131,29 @@ fn of_two_guarded_deployments_only_one_writes() {
         for (name, value) in before.split(' ').filter_map(|word| word.split_once('=')) {
             store.put(format!("/c/{name}"), value);
         }
-        fs::write(store.server.dir.path().join("w"), file_of(winner)).expect("a file");
-        let source = if winner.is_empty() { "empty --dest-prefix" } else { "w --prefix" };
-        let winning = reviewed(&store, &format!("import {source} /c/ --overwrite --prune"));
-        let winning = std::sync::Mutex::new(Some(store.command(&winning)));
-        store.file(file_of(loser));
-        let output = run_with_interference(&store, &reviewed(&store, DEPLOY), key, move || {
-            if let Some(mut command) = winning.lock().expect("no panic").take() {
-                command.output_in_time().expect("it starts");
-            }
-        });
-        let problem = String::from_utf8_lossy(&output.stderr);
-        assert!(
-            output.status.code() == Some(1) && problem.starts_with("Error: conflict: "),
-            "{loser}: {problem}"
-        );
-        assert!(problem.ends_with("Nothing was changed.\n"), "{problem}");
+        race(&store, winner, loser, key, || true);
         assert_eq!(state(&store), winner);
     }
+}
+
+#[test]
+fn busy_leased_keys_do_not_hide_a_rival_deployment() {
+    let store = Store::start(&[]);
+    store.put("/c/a", "0");
+    store.put("/c/c", "0");
+    let endpoint = store.server.endpoint().to_owned();
+    let lease = store.grant();
+    let attempts = AtomicUsize::new(0);
+    // The leased keys fail the first attempt. Before the second, the winner creates a key among them.
+    race(&store, "0=1 a=0 c=0", "a=0 c=1", "/c/c", move || {
+        for letter in 'A'..='T' {
+            // This is `/c/` in base64, and a name that begins with a byte from 0 to 76.
+            let put = json!({"key": format!("L2Mv{letter}AAA"), "lease": lease.to_string()});
+            assert_eq!(http(&endpoint, "POST", "/v3/kv/put", &put.to_string()).status, 200);
+        }
+        attempts.fetch_add(1, SeqCst) > 0
+    });
+    assert!(state(&store).ends_with(" a=0 c=0"));
 }
 
 #[test]

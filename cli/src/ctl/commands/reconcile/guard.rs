@@ -10,8 +10,9 @@
 //! * **It misses deletions.** So a first transaction without a put also rewrites the *witness*, a key that the plan
 //!   leaves alone. If there is no such key, the plan deletes all keys, beginning with the first. So every guard
 //!   also requires that the first key, the *anchor*, is unchanged.
-//! * **It notices leased keys.** If it fails although the reviewed keys are unchanged, the guard leaves the keys
-//!   that were written meanwhile out of the range, and the transaction is sent again.
+//! * **It notices leased keys.** If it fails although the reviewed keys are unchanged, the transaction is sent again.
+//!   A *gap* is a range between two unleased keys. In a gap whose keys were written meanwhile, the guard now requires
+//!   only that every key has a lease.
 
 use super::{
     decide::{Action, Step},
@@ -27,17 +28,15 @@ use oxetcd_api::{
 };
 use oxetcd_client::Client;
 use std::{
-    collections::{BTreeMap, BTreeSet, HashSet},
+    collections::HashSet,
     hash::{BuildHasher as _, RandomState},
+    mem,
 };
 
 /// The most times that the scope is scanned again because of leased keys.
 const MAX_RESCANS: u32 = 50;
-/// With more busy keys than this, those in the same folder are left out together. That keeps the comparisons few,
-/// and covers keys with ever new names, such as those of a lock.
-const MAX_SINGLE_GAPS: usize = 8;
-/// The `range_end` of a range without an end.
-const NO_END: &[u8] = &[0];
+/// The most gaps in which leased keys may change. Each takes two of the transaction's comparisons.
+const MAX_GAPS: usize = 32;
 
 /// The condition under which a reviewed plan may begin.
 pub(super) struct Guard<'a> {
@@ -49,8 +48,11 @@ pub(super) struct Guard<'a> {
     revision: i64,
     anchor: Option<Compare>,
     witness: Option<Step>,
-    /// The keys outside the review that were written between two scans.
-    busy: BTreeSet<Bytes>,
+    /// The starts of the gaps in which a key was written between two scans.
+    busy: HashSet<Bytes>,
+    /// The busy gaps that had keys in the last scan, as `key` and `range_end`, in order. An empty range would fail
+    /// the comparison of leases.
+    gaps: Vec<(Bytes, Bytes)>,
     rescans: u32,
 }
 
@@ -98,7 +100,8 @@ impl<'a> Guard<'a> {
             revision,
             anchor,
             witness,
-            busy: BTreeSet::new(),
+            busy: HashSet::new(),
+            gaps: Vec::new(),
             rescans: 0,
         })
     }
@@ -121,68 +124,62 @@ impl<'a> Guard<'a> {
         }
         // The plan's own step compares a single key.
         let Scope::Prefix(_) = self.scope else { return };
-        for (key, range_end) in without_gaps(self.scope.range(), gaps(&self.busy)) {
-            let next_revision = Compare::mod_revision_eq(key, self.revision + 1);
-            comparisons.push(Compare { range_end, result: CompareResult::Less as i32, ..next_revision });
+        let none_newer = |key: Bytes, range_end: Bytes| Compare {
+            range_end,
+            ..Compare::mod_revision_lt(key, self.revision + 1)
+        };
+        let RangeRequest { key: mut start, range_end, .. } = self.scope.range();
+        for (gap_start, gap_end) in self.gaps.iter().cloned() {
+            if start < gap_start {
+                comparisons.push(none_newer(start, gap_start.clone()));
+            }
+            let result = CompareResult::NotEqual as i32;
+            comparisons.push(Compare {
+                range_end: gap_end.clone(),
+                result,
+                ..Compare::lease_eq(gap_start, 0)
+            });
+            if gap_end == range_end {
+                return;
+            }
+            start = gap_end;
         }
+        comparisons.push(none_newer(start, range_end));
     }
 
     /// Scans the scope again, and fails unless the reviewed keys are still unchanged.
     pub(super) async fn rescan(&mut self) -> Result<(), ReconcileError> {
+        // Starting over makes room for the gaps that are written most often.
+        if self.busy.len() >= MAX_GAPS {
+            self.busy.clear();
+        }
         let Guard { client, scope, busy, revision: scanned, .. } = self;
+        let RangeRequest { key: mut start, range_end, .. } = scope.range();
+        let mut has_keys = false;
+        let mut gaps = Vec::new();
         let mut visit = |kv: &KeyValue| {
-            if kv.mod_revision > *scanned && !is_reviewed(scope, kv) {
-                busy.insert(Bytes::copy_from_slice(&kv.key));
+            if kv.lease != 0 {
+                has_keys = true;
+                if kv.mod_revision > *scanned && busy.len() < MAX_GAPS {
+                    busy.insert(start.clone());
+                }
+                return;
+            }
+            let gap_start = mem::replace(&mut start, Bytes::from([&kv.key[..], &[0]].concat()));
+            if mem::take(&mut has_keys) && busy.contains(&gap_start) {
+                gaps.push((gap_start, Bytes::copy_from_slice(&kv.key)));
             }
         };
         let (found, revision) = review::scan(client, scope, 0, &mut visit).await?;
         if found != self.fingerprint {
             return Err(self.review.conflict(self.client, &self.scope).await);
         }
+        if has_keys && self.busy.contains(&start) {
+            gaps.push((start, range_end));
+        }
+        self.gaps = gaps;
         self.revision = revision;
         self.rescans += 1;
         if self.rescans > MAX_RESCANS { Err(ReconcileError::NeverStill) } else { Ok(()) }
     }
-}
-
-/// The ranges that cover the `busy` keys, as `key` and `range_end`, in order.
-fn gaps(busy: &BTreeSet<Bytes>) -> BTreeSet<(Bytes, Bytes)> {
-    let single = |key: &Bytes| (key.clone(), Bytes::from([&key[..], &[0]].concat()));
-    if busy.len() <= MAX_SINGLE_GAPS {
-        return busy.iter().map(single).collect();
-    }
-    // The first and the last busy key of each folder.
-    let mut folders: BTreeMap<&[u8], (&Bytes, &Bytes)> = BTreeMap::new();
-    for key in busy {
-        let folder = &key[..key.iter().rposition(|byte| *byte == b'/').unwrap_or(0)];
-        folders.entry(folder).or_insert((key, key)).1 = key;
-    }
-    let cover = |(first, last): (&Bytes, &Bytes)| {
-        if first == last {
-            return single(first);
-        }
-        let common = first.iter().zip(last).take_while(|(one, other)| one == other).count();
-        let range = RangeRequest::prefix(first.slice(..common));
-        (range.key, range.range_end)
-    };
-    folders.into_values().map(cover).collect()
-}
-
-/// The parts of `range` outside `gaps`, which lie within it and may overlap.
-fn without_gaps(range: RangeRequest, gaps: BTreeSet<(Bytes, Bytes)>) -> Vec<(Bytes, Bytes)> {
-    let mut parts = Vec::new();
-    let mut start = range.key;
-    for (gap_start, gap_end) in gaps {
-        if start < gap_start {
-            parts.push((start.clone(), gap_start));
-        }
-        if gap_end == NO_END {
-            return parts;
-        }
-        start = start.max(gap_end);
-    }
-    if range.range_end == NO_END || start < range.range_end {
-        parts.push((start, range.range_end));
-    }
-    parts
 }
