@@ -137,6 +137,17 @@ fn of_two_guarded_deployments_only_one_writes() {
 }
 
 #[test]
+fn of_two_guarded_deletions_in_a_full_prefix_only_one_writes() {
+    let store = Store::start(&["--auto-compaction-retention=1h"]);
+    for name in ["a", "b", "c"] {
+        store.put(format!("/c/{name}"), "0");
+    }
+    store.ok("limit prefix /c/ --bytes 1");
+    race(&store, "a=0 c=0", "a=0 b=0", "/c/c", || true);
+    assert_eq!(state(&store), "a=0 c=0");
+}
+
+#[test]
 fn busy_leased_keys_do_not_hide_a_rival_deployment() {
     let store = Store::start(&[]);
     store.put("/c/a", "0");

@@ -9,7 +9,8 @@
 //!
 //! * **It misses deletions.** So a first transaction without a put also rewrites the *witness*, a key that the plan
 //!   leaves alone. If there is no such key, the plan deletes all keys, beginning with the first. So every guard
-//!   also requires that the first key, the *anchor*, is unchanged.
+//!   also requires that the first key, the *anchor*, is unchanged. If the cluster refuses the witness, it may refuse
+//!   that of other commands too. Then all keys become anchors, provided that the transaction can hold them.
 //! * **It notices leased keys.** If it fails although the reviewed keys are unchanged, the transaction is sent again.
 //!   A *gap* is a range between two unleased keys. In a gap whose keys were written meanwhile, the guard now requires
 //!   only that every key has a lease.
@@ -37,6 +38,8 @@ use std::{
 const MAX_RESCANS: u32 = 50;
 /// The most gaps in which leased keys may change. Each takes two of the transaction's comparisons.
 const MAX_GAPS: usize = 32;
+/// The default of `--max-txn-ops`, which also limits the comparisons.
+const MAX_ANCHORS: usize = 128;
 
 /// The condition under which a reviewed plan may begin.
 pub(super) struct Guard<'a> {
@@ -46,8 +49,10 @@ pub(super) struct Guard<'a> {
     fingerprint: Fingerprint,
     /// The revision of the last scan.
     revision: i64,
-    anchor: Option<Compare>,
+    /// Comparisons of the first reviewed keys. While the witness is not refused, only the first is used.
+    anchors: Vec<Compare>,
     witness: Option<Step>,
+    is_witness_refused: bool,
     /// The starts of the gaps in which a key was written between two scans.
     busy: HashSet<Bytes>,
     /// The busy gaps that had keys in the last scan, as `key` and `range_end`, in order. An empty range would fail
@@ -69,13 +74,15 @@ impl<'a> Guard<'a> {
         let hasher = RandomState::new();
         let planned = plan.writes()?.map(|step| step.map(|step| hasher.hash_one(step.record.key)));
         let planned = planned.collect::<Result<HashSet<u64>, _>>()?;
-        let mut anchor = None;
+        let mut anchors = Vec::new();
         let mut witness: Option<KeyValue> = None;
         let mut visit = |kv: &KeyValue| {
             if !is_reviewed(scope, kv) {
                 return;
             }
-            anchor.get_or_insert_with(|| Compare::mod_revision_eq(kv.key.clone(), kv.mod_revision));
+            if anchors.len() < MAX_ANCHORS {
+                anchors.push(Compare::mod_revision_eq(Bytes::copy_from_slice(&kv.key), kv.mod_revision));
+            }
             let is_smallest = witness.as_ref().is_none_or(|witness| kv.value.len() < witness.value.len());
             if is_smallest && !planned.contains(&hasher.hash_one(&kv.key)) {
                 witness = Some(kv.clone());
@@ -98,8 +105,9 @@ impl<'a> Guard<'a> {
             review,
             fingerprint,
             revision,
-            anchor,
+            anchors,
             witness,
+            is_witness_refused: false,
             busy: HashSet::new(),
             gaps: Vec::new(),
             rescans: 0,
@@ -115,12 +123,25 @@ impl<'a> Guard<'a> {
     /// Does without the witness, because the cluster refuses it. Deletions must work in a full cluster.
     pub(super) fn give_up_witness(&mut self) {
         self.witness = None;
+        self.is_witness_refused = true;
+    }
+
+    /// Keeps only the first anchor, because the transaction is too large. Returns whether that makes it smaller.
+    pub(super) fn give_up_anchors(&mut self) -> bool {
+        let has_several = self.is_witness_refused && self.anchors.len() > 1;
+        if has_several {
+            self.anchors.truncate(1);
+        }
+        has_several
     }
 
     /// Adds the guard to `comparisons`.
     pub(super) fn add_to(&self, comparisons: &mut Vec<Compare>) {
-        if let Some(anchor) = self.anchor.as_ref().filter(|anchor| !comparisons.contains(anchor)) {
-            comparisons.push(anchor.clone());
+        let count = if self.is_witness_refused { MAX_ANCHORS } else { 1 };
+        for anchor in self.anchors.iter().take(count) {
+            if !comparisons.contains(anchor) {
+                comparisons.push(anchor.clone());
+            }
         }
         // The plan's own step compares a single key.
         let Scope::Prefix(_) = self.scope else { return };

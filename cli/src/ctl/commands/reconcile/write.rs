@@ -207,13 +207,12 @@ impl<'a> Writer<'a> {
         let may_be_due_to_witness = lacks_room(&error)
             || error.kind() == Some(ErrorKind::PermissionDenied)
             || is_too_large(&error) && steps.len() == 1;
-        match &mut self.guard {
-            Some(guard) if has_witness && may_be_due_to_witness => {
-                guard.give_up_witness();
-                Ok(steps.to_vec())
-            }
-            _ => Err(error.into()),
+        let Some(guard) = &mut self.guard else { return Err(error.into()) };
+        if has_witness && may_be_due_to_witness {
+            guard.give_up_witness();
+            return Ok(steps.to_vec());
         }
+        if is_too_large(&error) && guard.give_up_anchors() { Ok(steps.to_vec()) } else { Err(error.into()) }
     }
 
     async fn are_done(&self, steps: &[Step]) -> Result<bool, Error> {
