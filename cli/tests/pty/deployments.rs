@@ -266,6 +266,23 @@ fn a_plan_is_applied_if_its_result_fits_the_limits_and_else_not_at_all() {
 
 #[test]
 #[ignore = "full tier"]
+fn a_guard_takes_no_bytes_from_a_plan_that_just_fits() {
+    let store = Store::start(&["--max-txn-ops=8", "--auto-compaction-retention=1h"]);
+    store.put("/c/kept", "v");
+    store.ok("limit prefix /c/ --keys 11 --bytes 1MB");
+    let bytes_of_kept = used(&store, "bytes");
+    store.file(numbered(0..10, "v") + &line("/c/kept", "v"));
+    store.ok_in_parts(DEPLOY);
+    let needed = 2 * used(&store, "bytes") - bytes_of_kept;
+    store.ok(&format!("limit prefix /c/ --bytes {needed}"));
+
+    store.file(numbered(100..110, "v") + &line("/c/kept", "v"));
+    store.ok_in_parts(&reviewed(&store, DEPLOY));
+    assert_eq!((store.keys("/c/1").len(), used(&store, "bytes")), (10, needed));
+}
+
+#[test]
+#[ignore = "full tier"]
 fn rates_only_slow_a_tenant_and_its_leases_are_counted_first() {
     let store = Store::start(&["--bcrypt-cost=4", "--max-txn-ops=8"]);
     for setup in [

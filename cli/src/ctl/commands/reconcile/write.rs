@@ -117,11 +117,28 @@ impl<'a> Writer<'a> {
         match self.apply_all(plan, Action::Create, 0).await {
             Ok(()) => self.apply_all(plan, Action::Delete, 0).await,
             Err(ReconcileError::Cluster(error)) if error.exceeded_limit() == Some("keys") => {
-                let created = self.written - replaced;
-                self.apply_all(plan, Action::Delete, 0).await?;
-                self.apply_all(plan, Action::Create, created as usize).await
+                let created = (self.written - replaced) as usize;
+                let swapped = usize::from(self.guard.is_some() && self.swap_first_keys(plan).await?);
+                self.apply_all(plan, Action::Delete, swapped).await?;
+                self.apply_all(plan, Action::Create, created + swapped).await
             }
             Err(error) => Err(error),
+        }
+    }
+
+    /// Applies the first deletion and the first creation together, and returns whether that was possible. A guarded
+    /// plan that began with deletions alone would need a witness, which uses up bytes that the creations need.
+    async fn swap_first_keys(&mut self, plan: &mut Plan) -> Result<bool, ReconcileError> {
+        let mut steps = Vec::new();
+        for action in [Action::Delete, Action::Create] {
+            let first =
+                plan.writes()?.find(|step| step.as_ref().map_or(true, |step| step.action() == action));
+            let Some(step) = first else { return Ok(false) };
+            steps.push(step?);
+        }
+        match self.write(&steps).await {
+            Err(ReconcileError::Cluster(error)) if lacks_room(&error) || is_too_large(&error) => Ok(false),
+            result => result.map(|()| true),
         }
     }
 
