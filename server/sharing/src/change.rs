@@ -88,7 +88,11 @@ pub fn growth(entry: &InternalRaftRequest, of_put: &dyn Fn(&PutRequest) -> Size)
 /// modification revision proves that the key is live. Without that proof, many transactions in flight could
 /// each spend the room of the same deletion.
 pub fn certain_deletions(entry: &InternalRaftRequest) -> BTreeSet<&[u8]> {
-    let Some(txn) = entry.txn.as_ref().filter(|txn| txn.failure.is_empty()) else { return BTreeSet::new() };
+    let Some(txn) = &entry.txn else { return BTreeSet::new() };
+    // A put in the failure branch would run without the deletions.
+    if !txn.failure.iter().all(|operation| matches!(operation.request, Some(Request::RequestRange(_)))) {
+        return BTreeSet::new();
+    }
     let proves_life = |compare: &&Compare| {
         matches!(compare.target_union, Some(TargetUnion::ModRevision(revision @ 1..))
             if **compare == Compare::mod_revision_eq(compare.key.clone(), revision))

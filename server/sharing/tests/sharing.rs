@@ -2,7 +2,7 @@
 
 use oxetcd_api::{
     Event, EventKind, KeyRange, Revision,
-    etcdserverpb::{Compare, DeleteRangeRequest, InternalRaftRequest, PutRequest, TxnRequest},
+    etcdserverpb::{Compare, DeleteRangeRequest, InternalRaftRequest, PutRequest, RangeRequest, TxnRequest},
 };
 use oxetcd_sharing::{
     BURST_MS, Change, Kind, LargestPrefix, Ledger, Limit, MAX_DELAY_MS, Malformed, OVERHEAD_BYTES, PutShape,
@@ -296,6 +296,8 @@ fn only_a_compared_revision_proves_that_a_deletion_makes_room() {
     let txn = deletions.into_iter().fold(TxnRequest::when(compares), TxnRequest::and_then);
     let entry = |txn| InternalRaftRequest { txn: Some(txn), ..Default::default() };
     assert_eq!(certain_deletions(&entry(txn.clone())), BTreeSet::from([&b"live"[..]]));
+    let reads_on_failure = txn.clone().or_else(RangeRequest::key("live"));
+    assert_eq!(certain_deletions(&entry(reads_on_failure)), BTreeSet::from([&b"live"[..]]));
     assert!(certain_deletions(&entry(txn.or_else(PutRequest::new("new", "")))).is_empty());
 }
 
