@@ -41,6 +41,7 @@ pub(crate) const FILES: &[(&str, &str)] = embed![
     "folders/reader.js",
     "folders/reserved.js",
     "folders/restore.js",
+    "folders/room.js",
     "folders/sizes.js",
     "folders/view.js",
     "icon.svg",

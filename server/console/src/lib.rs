@@ -1,8 +1,8 @@
 //! The browser console of oxetcd: the files of `web/`, and the headers they are served with.
 //!
-//! The page uses only the public routes (`/v3`, `/v2`, `/timeline`, `/metrics`, `/debug/vars`),
-//! `/console/decode` and `/console/passwordless`, so it has no privileges of its own, and this crate does not
-//! depend on the server.
+//! The page uses only the public routes (`/v3`, `/v2`, `/timeline`, `/limits`, `/clients`, `/metrics`,
+//! `/debug/vars`), `/console/decode` and `/console/passwordless`, so it has no privileges of its own, and this
+//! crate does not depend on the server.
 //!
 //! ```
 //! let page = oxetcd_console::respond(&http::Method::GET, "/console/", None).expect("a path of the console");

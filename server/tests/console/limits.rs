@@ -42,6 +42,33 @@ async fn a_limit_is_explained_and_only_slows_a_copy() -> Outcome {
 
 #[tokio::test]
 #[ignore = "full tier"]
+async fn a_tenant_renames_within_a_full_prefix_and_imports_only_what_fits() -> Outcome {
+    let Some(page) = Browser::start().await? else { return Ok(()) };
+    let mut member = Member::start(&["--bcrypt-cost=4"]).await?;
+    member.put("mine/a/1", "").await?;
+    member.enable_auth().await?;
+    member.put("/oxetcd/limits/keys/mine/", "1").await?;
+    member.put("/oxetcd/limits/leases/anna", "0").await?;
+    page.open(&member.url, "keys?folder=mine/a/").await?;
+    page.log_in("anna", "p").await?;
+    page.click("Rename").await?;
+    page.submit(&[("New prefix", "mine/b/")]).await?;
+    page.sees("dialog", "New 1").await?;
+    page.submit(&[]).await?;
+    page.sees(".detail", "Renamed 1 key.").await?;
+
+    page.click("Import").await?;
+    page.upload("File", br#"{"key":"mine/b/1","value":"new","lease":"7","ttl":9000}"#).await?;
+    page.submit(&[]).await?;
+    page.click("Replace them").await?;
+    page.submit(&[]).await?;
+    page.sees("dialog .problem", r#"The user "anna" has a limit of 0 leases, but the plan needs 1."#).await?;
+    assert_eq!(member.get("mine/b/1").await?, Some(Vec::new()));
+    Ok(())
+}
+
+#[tokio::test]
+#[ignore = "full tier"]
 async fn clients_shows_no_rate_before_it_has_measured_one() -> Outcome {
     let Some(page) = Browser::start().await? else { return Ok(()) };
     let member = Member::start(&[]).await?;

@@ -8,8 +8,7 @@ import { listMembers, otherConsoles } from "./peers.js";
  * @typedef {{requests: number, refusals: number, received_bytes: number, sent_bytes: number}} Traffic
  * @typedef {Traffic & {user: string, leases: number, watchers: number}} User
  * @typedef {Traffic & {user: string, address: string, watchers: number, lag: number, lagging_key: string | null}} Connection
- * @typedef {{kind: string, subject: string, max: number, used: number, refusals: number}} Limit
- * @typedef {{member: string, member_id: string, uptime_ms: number, users: User[], connections: Connection[], limits: Limit[], malformed: Record<string, string>}} Report
+ * @typedef {{member: string, member_id: string, uptime_ms: number, users: User[], connections: Connection[], limits: Wire.Limit[], malformed: Record<string, string>}} Report
  */
 
 const SHOWN_ROWS = 50;

@@ -4,7 +4,7 @@ import { hexId } from "../text/units.js";
 const FREE_SPACE =
   "Delete keys that you do not need. Then, on the Cluster page, save a Snapshot, click Compact, and Disarm the alarm.";
 
-const CHANGE_LIMIT = "An administrator can change that with etcdctl limit.";
+export const CHANGE_LIMIT = "An administrator can change that with etcdctl limit.";
 
 /** In a sentence, `$0` stands for the match, and `$1` for its first group. @type {[RegExp, string][]} */
 const SENTENCES = [

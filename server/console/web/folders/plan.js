@@ -3,7 +3,7 @@
 // Each put requires the revision that the preview saw, and a rename removes a key in the transaction that puts it.
 // So no concurrent write is lost, and an interruption leaves every key either done or untouched.
 import { fitsOneBatch, inBatches } from "../etcd/batches.js";
-import { call, hadNoEffect } from "../etcd/gateway.js";
+import { call, hadNoEffect, isRefusal } from "../etcd/gateway.js";
 import { bytesOf, commit, entryOf, put, remove, scan } from "../etcd/kv.js";
 import { NO_LEASE, grant, release, timesLeft } from "../etcd/leases.js";
 import { mayWrite } from "../etcd/rights.js";
@@ -11,11 +11,13 @@ import { keySpan } from "../etcd/spans.js";
 import { brief } from "../text/bytes.js";
 import { keys, number, size } from "../text/units.js";
 import { messageOf } from "../ui/dom.js";
+import { requireRoom } from "./room.js";
 
 /** A preview holds all keys and values in the page's memory. */
 export const MAX_KEYS = 100_000;
 export const MAX_BYTES = 128 << 20;
 export const TOO_MUCH = `The console writes up to ${keys(MAX_KEYS)} and ${size(MAX_BYTES)} at once. Use etcdctl.`;
+const TOO_MANY_KEYS = /^limit exceeded: .* has keys=\d+$/;
 
 /**
  * A `surplus` key is stored, and is to be deleted. `ended` means that the key's lease does not exist.
@@ -98,9 +100,8 @@ class Renewals {
   /** Those that no key has yet. @type {Set<string>} */
   unused = new Set();
 
-  /** @param {Step} step @param {Choices} choices */
-  async leaseOf({ lease, ended, ttl = 0 }, choices) {
-    if (ended && choices.ended === "drop") return NO_LEASE;
+  /** @param {Step} step */
+  async leaseOf({ lease, ended, ttl = 0 }) {
     if (ended && !this.#granted.has(lease)) {
       await grant(ttl, lease);
       this.#granted.add(lease);
@@ -142,21 +143,28 @@ export class NotAtomic extends Error {}
  * @param {Step[]} all @param {Choices} choices @param {(text: string) => void} progress @param {AbortSignal} signal
  */
 export async function apply(all, choices, progress, signal) {
-  const steps = all.filter(
-    (step) => !isSkipped(step, choices) && (step.source || step.state !== "unchanged"),
-  );
+  let steps = all
+    .filter((step) => !isSkipped(step, choices) && (step.source || step.state !== "unchanged"))
+    .map((step) =>
+      step.ended && choices.ended === "drop" ? { ...step, lease: NO_LEASE, ended: false } : step,
+    );
+  // The member itself judges a single transaction as a whole.
+  if (!choices.atomic)
+    await requireRoom(steps).catch((cause) => {
+      throw new Error(`${messageOf(cause)} Nothing was written.`, { cause });
+    });
   // If any key is too large for the member, this one is, and nothing has been written yet.
   const largest = steps.reduce((best, step, at) => (bytesOf(step) > bytesOf(steps[best]) ? at : best), 0);
   steps.unshift(...steps.splice(largest, 1));
   const renewals = new Renewals();
   let [done, inDoubt] = [0, 0];
-  try {
-    await inBatches(steps, costOf(steps), async (batch) => {
+  const writeRest = () =>
+    inBatches(steps.slice(done), costOf(steps), async (batch) => {
       signal.throwIfAborted();
       if (choices.atomic && batch.length < steps.length)
         throw new NotAtomic("This is too large for one transaction here. Nothing was written.");
       const leases = [];
-      for (const step of batch) leases.push(await renewals.leaseOf(step, choices));
+      for (const step of batch) leases.push(await renewals.leaseOf(step));
       const applied = await commitBatch(batch, leases).catch((error) => {
         inDoubt = hadNoEffect(error) ? 0 : batch.length;
         throw error;
@@ -164,6 +172,16 @@ export async function apply(all, choices, progress, signal) {
       if (!applied) throw new Error("Another client has changed a key since the preview.");
       leases.forEach((lease) => renewals.unused.delete(lease));
       progress(`${number((done += batch.length))} of ${keys(steps.length)} done…`);
+    });
+  try {
+    await writeRest().catch((error) => {
+      if (!isRefusal(error, TOO_MANY_KEYS)) throw error;
+      // Deletions are done before their turn only if a limit on keys needs their room.
+      const rest = steps.slice(done);
+      const deletions = rest.filter(({ state }) => state === "surplus");
+      if (deletions.length === 0) throw error;
+      steps = [...steps.slice(0, done), ...deletions, ...rest.filter(({ state }) => state !== "surplus")];
+      return writeRest();
     });
     return done;
   } catch (cause) {

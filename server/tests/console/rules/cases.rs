@@ -6,10 +6,15 @@ use crate::console::samples::{
     FIRST, LAST, NAME, PORT, Sample, Words, sample,
 };
 use Effect::Leaves;
-use std::time::Duration;
+use serde_json::json;
+use std::{ops::Range, time::Duration};
 
-/// Keys in their order, separated by spaces, each as `KEY=VALUE` or `KEY=VALUE@LEASE`.
+/// Keys in their order, separated by spaces, each as `KEY=VALUE` or `KEY=VALUE@LEASE`. A word with `#` stands
+/// for one key for each of [`NUMBERS`].
 pub(super) type State = &'static str;
+
+/// These 130 keys are more than one transaction takes.
+pub(super) const NUMBERS: Range<u32> = 100..230;
 
 /// The leases that exist from the start.
 pub(super) const LIVE_LEASES: [i64; 2] = [7, 8];
@@ -41,6 +46,11 @@ pub(super) enum Case {
         time: &'static str,
         words: &'static str,
     },
+    /// A time is spelled like this. If it is valid, it lies before the cluster's history.
+    Spelling {
+        time: &'static str,
+        readers: Readers,
+    },
     /// A folder is rolled back to the time that its history shows for a change.
     RollbackToShownTime,
     /// Users with these loads are ranked in this order. This enables authentication, so it comes last.
@@ -53,6 +63,14 @@ pub(super) enum Effect {
     Leaves(State),
     /// The action changes nothing, and its message has these words.
     Refused(&'static str),
+}
+
+/// The tools that accept a spelling of a time. The console's date picker takes only a local date and time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Readers {
+    Both,
+    Etcdctl,
+    Neither,
 }
 
 /// What a user does to the member.
@@ -69,7 +87,8 @@ type Row = (&'static str, Case);
 pub(super) fn all() -> Vec<Row> {
     let files =
         exports().into_iter().chain(bad_lines()).map(|file| ("a file has one meaning", Case::Read(file)));
-    files.chain(export_rules()).chain(import_rules()).chain(rollback_rules()).chain(other_rules()).collect()
+    let rules = [export_rules(), import_rules(), rollback_rules(), limit_rules(), spellings(), other_rules()];
+    files.chain(rules.into_iter().flatten()).collect()
 }
 
 fn export_rules() -> Vec<Row> {
@@ -157,6 +176,95 @@ fn rollback_rules() -> Vec<Row> {
             rollback("/a/lock=1", "/a/lock=2@7 /a/x=2", "/a/", Effect::Refused("empt")),
         ),
     ]
+}
+
+/// Each case has its own prefix, because a limit on bytes counts the history.
+fn limit_rules() -> Vec<Row> {
+    let import = |stored, prefix: &str, effect| Case::Import {
+        stored,
+        file: NUMBERS
+            .map(|number| json!({ "key": format!("{prefix}{number}"), "value": "1" }).to_string() + "\n")
+            .collect(),
+        folder: "",
+        overwrites: true,
+        effect,
+    };
+    let rollback = |then, now, prefix, effect| Case::Rollback { then, now, prefix, effect };
+    vec![
+        (
+            "an import may fill a limit on keys",
+            import(
+                "/c/100=0 /oxetcd/limits/keys//c/=130",
+                "/c/",
+                Leaves("/c/#=1 /oxetcd/limits/keys//c/=130"),
+            ),
+        ),
+        (
+            "an import with one key too many writes nothing",
+            import("/d/0=1 /oxetcd/limits/keys//d/=130", "/d/", Effect::Refused("the plan needs 131")),
+        ),
+        // Each of these keys takes 121 bytes.
+        (
+            "an import may fill a limit on bytes",
+            import("/oxetcd/limits/bytes//e/=15730", "/e/", Leaves("/e/#=1 /oxetcd/limits/bytes//e/=15730")),
+        ),
+        (
+            "an import with one byte too many writes nothing",
+            import("/oxetcd/limits/bytes//f/=15729", "/f/", Effect::Refused("the plan needs 15")),
+        ),
+        (
+            "a limit that is exceeded already lets an import replace values",
+            import("/g/#=0 /oxetcd/limits/keys//g/=1", "/g/", Leaves("/g/#=1 /oxetcd/limits/keys//g/=1")),
+        ),
+        (
+            "a rollback with one key too many writes nothing",
+            rollback(
+                "/h/#=1",
+                "/h/0=1 /oxetcd/limits/keys//h/=129",
+                "/h/",
+                Effect::Refused("the plan needs 130"),
+            ),
+        ),
+        (
+            "a deletion makes room within its transaction",
+            rollback(
+                "/i/old=1",
+                "/i/new=1 /oxetcd/limits/keys//i/=1",
+                "/i/",
+                Leaves("/i/old=1 /oxetcd/limits/keys//i/=1"),
+            ),
+        ),
+        (
+            "deletions come earlier if a limit on keys needs their room",
+            rollback(
+                "/j/old#=1",
+                "/j/new#=1 /oxetcd/limits/keys//j/=130",
+                "/j/",
+                Leaves("/j/old#=1 /oxetcd/limits/keys//j/=130"),
+            ),
+        ),
+    ]
+}
+
+fn spellings() -> Vec<Row> {
+    let times = [
+        ("2001-01-31T09:14", Readers::Both),
+        ("2001-01-31 09:14:05", Readers::Both),
+        ("2001-01-31T09:14:00Z", Readers::Etcdctl),
+        ("2018-02-17 23:30 -02:00", Readers::Etcdctl),
+        ("Wed Jan 31 09:14:00 2001 +0530", Readers::Etcdctl),
+        ("@1000000000", Readers::Etcdctl),
+        ("January 31, 2001 5pm", Readers::Etcdctl),
+        ("2 days ago", Readers::Etcdctl),
+        ("2001-01-31", Readers::Neither),
+        ("2001-02-30 09:14", Readers::Neither),
+        ("01/02/2001 09:14", Readers::Neither),
+        ("2001-01-31 09:14 CST", Readers::Neither),
+        ("1M ago", Readers::Neither),
+    ];
+    let row =
+        |(time, readers)| ("a time is read only if it has one meaning", Case::Spelling { time, readers });
+    times.into_iter().map(row).collect()
 }
 
 fn other_rules() -> Vec<Row> {

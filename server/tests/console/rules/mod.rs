@@ -8,7 +8,7 @@ use crate::console::{
     member::Member,
     tools::{Etcdctl, Page, Target, Tool, Verdict},
 };
-use cases::{Case, Effect, Load, State};
+use cases::{Case, Effect, Load, NUMBERS, Readers, State};
 use etcd_client::{Client, ConnectOptions, DeleteOptions, GetOptions, LeaseGrantOptions, PutOptions};
 use serde_json::Value;
 use std::time::{Duration, Instant};
@@ -72,16 +72,30 @@ async fn check(tool: &mut impl Tool, member: &mut Member, case: Case) -> Outcome
             let verdict = tool.roll_back("/a/", Target::Time(time)).await?;
             expect_effect(member, verdict, "/a/x=1", Effect::Refused(words)).await
         }
+        Case::Spelling { time, readers } => check_spelling(tool, member, time, readers).await,
         Case::RollbackToShownTime => roll_back_to_shown_time(tool, member).await,
         Case::Ranking(users) => rank(tool, member, users).await,
     }
+}
+
+/// The words of `state`, one for each key.
+fn words_of(state: State) -> Vec<String> {
+    let mut words = Vec::new();
+    for word in state.split_whitespace() {
+        if word.contains('#') {
+            words.extend(NUMBERS.map(|number| word.replace('#', &number.to_string())));
+        } else {
+            words.push(word.to_owned());
+        }
+    }
+    words
 }
 
 /// Replaces all keys with `state`, and returns the revision.
 async fn store(member: &Member, state: State) -> Outcome<i64> {
     let mut keys = member.client.kv_client();
     keys.delete("", Some(DeleteOptions::new().with_all_keys())).await?;
-    for word in state.split_whitespace() {
+    for word in words_of(state) {
         let (key, rest) = word.split_once('=').ok_or("a key has no value")?;
         let (value, lease) = rest.split_once('@').unwrap_or((rest, "0"));
         keys.put(key, value, Some(PutOptions::new().with_lease(lease.parse()?))).await?;
@@ -109,7 +123,7 @@ fn state_in(file: &str) -> Outcome<Vec<String>> {
 }
 
 fn expect_state(found: &[String], expected: State) -> Outcome {
-    if found.iter().eq(expected.split_whitespace()) {
+    if found == words_of(expected).as_slice() {
         return Ok(());
     }
     Err(format!("expected {expected}, but found {}", found.join(" ")).into())
@@ -127,6 +141,19 @@ async fn expect_effect(member: &Member, verdict: Verdict, before: State, effect:
         found.push(word(kv.key_str()?, kv.value_str()?, kv.lease()));
     }
     expect_state(&found, expected)
+}
+
+async fn check_spelling<T: Tool>(tool: &T, member: &Member, time: &str, readers: Readers) -> Outcome {
+    store(member, "/a/x=1").await?;
+    let Err(message) = tool.roll_back("/a/", Target::Time(time)).await? else {
+        return Err(format!("the rollback to {time:?} has succeeded").into());
+    };
+    let is_read = message.contains("times begin later");
+    let should_be_read = readers == Readers::Both || (readers == Readers::Etcdctl && !T::HAS_DATE_PICKER);
+    if is_read == should_be_read {
+        return Ok(());
+    }
+    Err(format!("{time:?} is for {readers:?}, but the message is {message:?}").into())
 }
 
 async fn roll_back_to_shown_time(tool: &impl Tool, member: &Member) -> Outcome {

@@ -67,6 +67,8 @@ impl Etcdctl {
 }
 
 impl Tool for Etcdctl {
+    const HAS_DATE_PICKER: bool = false;
+
     async fn read(&self, files: &[Vec<u8>]) -> Outcome<Vec<Reading>> {
         let mut readings = Vec::new();
         for file in files {

@@ -23,6 +23,9 @@ pub(crate) enum Target<'a> {
 
 /// What a user can do with either tool. No action confirms a question that the tool asks.
 pub(crate) trait Tool {
+    /// Whether a time is picked from a calendar, instead of being typed as text.
+    const HAS_DATE_PICKER: bool;
+
     /// Parses each of these files for an import.
     async fn read(&self, files: &[Vec<u8>]) -> Outcome<Vec<Reading>>;
 

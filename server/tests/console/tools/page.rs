@@ -48,6 +48,8 @@ const PREVIEW: &str = "dialog.wide dl";
 const REPORT: &str = ".detail .banner.good";
 
 impl Tool for Page {
+    const HAS_DATE_PICKER: bool = true;
+
     /// Calls the dialog's parser directly, because hundreds of dialogs would take minutes.
     async fn read(&self, files: &[Vec<u8>]) -> Outcome<Vec<Reading>> {
         const READ: &str = r#"
@@ -92,7 +94,7 @@ impl Tool for Page {
         if let Err(refusal) = self.submit(PREVIEW).await? {
             return Ok(Err(refusal));
         }
-        if overwrites {
+        if overwrites && self.browser.text("dialog").await?.contains("stored with another value") {
             self.browser.click("Replace them").await?;
         }
         self.submit(REPORT).await
@@ -114,6 +116,11 @@ impl Tool for Page {
                 self.browser
                     .eval(&format!("document.querySelector('dialog input').value = {time:?}"))
                     .await?;
+                if self.browser.eval("document.querySelector('dialog input').validity.valid").await? == false
+                {
+                    self.browser.click("Cancel").await?;
+                    return Ok(Err("the field takes no such time".to_owned()));
+                }
                 if let Err(refusal) = self.submit(PREVIEW).await? {
                     return Ok(Err(refusal));
                 }
