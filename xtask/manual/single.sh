@@ -42,32 +42,51 @@ follow docs/applications.md "The HTTP API" >printed
 grep '"value":"YmFy"' printed
 has foo ""
 
-etcdctl user add root:secret
-etcdctl user grant-role root root
 etcdctl user add alice:first
-etcdctl auth enable
+# Without a terminal, each prompt reads one line.
+follow docs/security.md "Enable authentication" <<<$'secret\nsecret\nsecret' >printed
+grep -F 'Authentication Status: true' printed
 exits 1 etcdctl get greeting
 follow docs/applications.md "Log in" >printed
 grep '"revision"' printed
 etcdctl --user alice:first user passwd alice --interactive=false <<<second 2>&1 | grep "permission denied"
 
-kill $server
-wait $server || true
+# Stops the member, and starts it with these arguments.
+restart() {
+    kill $server
+    wait $server || true
+    cat etcd.log >>earlier.log
+    : >etcd.log
+    etcd "$@" 2>>etcd.log &
+    server=$!
+    eventually grep -q 'ready to serve client requests' etcd.log
+}
 follow docs/troubleshooting.md "The root password is lost" 1
 {
     echo "data-dir: $PWD/default.etcd"
     echo "advertise-client-urls: http://localhost:2379"
     grep -A1 '^listen-client-urls:' "$CHECKOUT/docs/troubleshooting.md"
 } >rescue.yml
-etcd --config-file rescue.yml 2>rescue.log &
-server=$!
-eventually grep -q 'ready to serve client requests' rescue.log
+restart --config-file rescue.yml
 # The command prompts for the password, and this script has no terminal.
 $(commands docs/troubleshooting.md "The root password is lost" 2) --interactive=false <<<found
-kill $server
-wait $server || true
-etcd 2>>etcd.log &
-eventually has /counter 2 --user root:found
+restart
+has /counter 2 --user root:found
+
+# The production cluster's root locks everybody out of a member without client certificates.
+etcdctl --user root:found auth disable
+etcdctl user delete root
+etcdctl user add root --no-password
+etcdctl user grant-role root root
+etcdctl auth enable
+restart --config-file rescue.yml
+exits 1 $(commands docs/troubleshooting.md "The root password is lost" 2) --interactive=false <<<found
+follow docs/troubleshooting.md "Root has no password" <<<$'second\nsecond'
+restart
+etcdctl --user admin:second auth disable
+etcdctl user delete root
+follow docs/security.md "Enable authentication" <<<$'third\nthird\nthird'
+has /counter 2 --user root:third
 
 cp rescue.crt root.crt
 cp rescue.key root.key
