@@ -1,4 +1,4 @@
-# docs/recovery.md, except for the archive.
+# docs/recovery.md, except for the archive, and the change of all addresses to which it refers.
 . "$CHECKOUT/xtask/manual/production.sh"
 . "$CHECKOUT/xtask/manual/membership.sh"
 start_production_cluster
@@ -30,3 +30,25 @@ all_have state saved
 has alone ""
 [ "$(current_revision)" -gt "$before" ]
 ETCDCTL_CERT=app.crt ETCDCTL_KEY=app.key has /app/greeting hello
+
+# Host N moves to 192.0.2.1N. The members keep their ids and the history.
+ids=$(etcdctl member list | cut -d, -f1)
+before=$(current_revision)
+etcdctl put state moved
+members=m1=https://192.0.2.11:2380,m2=https://192.0.2.12:2380,m3=https://192.0.2.13:2380
+for n in 1 2 3; do
+    enter $n sh -ec "ip address del 192.0.2.$n/24 dev eth0; ip address add 192.0.2.1$n/24 dev eth0"
+done
+for n in 1 2 3; do
+    name=m$n old=192.0.2.$n address=192.0.2.1$n
+    follow docs/operations.md "Prepare a host" 1
+    on $n docs/operations.md "Change all addresses at once"
+done
+export ETCDCTL_ENDPOINTS=https://192.0.2.11:2379,https://192.0.2.12:2379,https://192.0.2.13:2379
+is_listed() { etcdctl member list | grep -F "m$1, https://192.0.2.1$1:2380, https://192.0.2.1$1:2379, false"; }
+for n in 1 2 3; do
+    eventually is_listed $n
+    at 1$n eventually has state moved
+done
+has state saved --rev "$before"
+[ "$(etcdctl member list | cut -d, -f1)" = "$ids" ]
