@@ -26,7 +26,7 @@ You can give a setting in three ways:
 * As an environment variable, such as `ETCD_DATA_DIR=x`. Its name is always `ETCD_` and the flag's name in capitals, with underscores.
   Setting both a flag and its variable is an error.
 * As a key in the YAML file that `--config-file` names, such as `data-dir: x`. The key is the flag's name, unless the flag's entry below
-  gives another, in which `a.b` stands for the key `b` in the section `a`. **If you use a file, all other flags and variables are ignored.**
+  gives another, in which `a.b` stands for the key `b` in the section `a`. **If you use a file, all other flags and variables are ignored**, except for the root password.
 
 [The sample file](../packaging/etcd.conf.yml) has every key at its default. The file is parsed as etcd parses it: YAML 1.1 or JSON, with
 case-insensitive keys. If a key appears twice, the last value wins, and the values that a YAML merge key (`<<`) brings in override the keys
