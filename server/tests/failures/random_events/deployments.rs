@@ -135,7 +135,17 @@ impl Life {
         assert!(!(left.is_success && right.is_success), "both pipelines have succeeded:\n{transcript}");
         let [left_tree, right_tree] = trees;
         if left.is_transient() || right.is_transient() {
-            self.model.tree = self.deployed().await;
+            let deployed = self.deployed().await;
+            let has_written = |tree: &Tree| {
+                let mut changes =
+                    tree.0.iter().filter(|(name, value)| self.model.tree.0.get(*name) != Some(value));
+                changes.any(|(name, value)| deployed.0.get(name) == Some(value))
+            };
+            assert!(
+                !(has_written(&left_tree) && has_written(&right_tree)),
+                "both pipelines have written:\n{transcript}"
+            );
+            self.model.tree = deployed;
             self.import(left_tree).await;
             return None;
         }

@@ -30,6 +30,7 @@ impl Life {
         }
         if self.has(Feature::Tenants) {
             self.check_use_of_limits().await;
+            self.check_count_of_keys(&keys).await;
         }
         if self.uses_v2() {
             self.check_v2().await;

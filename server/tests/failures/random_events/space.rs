@@ -4,7 +4,7 @@ use super::{
     Life,
     clients::connect_as,
     features::Feature,
-    users::{BATCH, FILLER},
+    users::{BATCH, FILLER, TEAM},
 };
 use crate::harness::{
     ask::{self, ANSWER_LIMIT, within},
@@ -83,6 +83,11 @@ impl Life {
         }
 
         // The advice has suspended and limited the heaviest writer.
+        if self.has(Feature::Auth) {
+            for name in [FILLER, BATCH, TEAM] {
+                self.shell.insist(&format!("etcdctl limit resume {name}")).await;
+            }
+        }
         self.shell.insist("etcdctl del --prefix /oxetcd/limits/").await;
         self.grant_roles_and_limits().await;
         self.delete_keys_of(FILLER).await;

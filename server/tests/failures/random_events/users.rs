@@ -1,6 +1,6 @@
 //! Users, tenants and their limits. Each user connects with a certificate that has its name.
 
-use super::{Life, clients::http, features::Feature};
+use super::{Life, clients::http, features::Feature, watcher::Keys};
 use crate::harness::{
     ask::{ANSWER_LIMIT, connect, within},
     autopilot::until,
@@ -8,7 +8,7 @@ use crate::harness::{
 };
 use oxetcd_api::{
     authpb::UserAddOptions,
-    etcdserverpb::{AuthUserAddRequest, AuthUserListRequest},
+    etcdserverpb::{AuthRoleGetRequest, AuthUserAddRequest, AuthUserGetRequest, AuthUserListRequest},
 };
 use oxetcd_grpc::etcdserverpb::auth_client::AuthClient;
 use serde_json::Value;
@@ -95,7 +95,38 @@ impl Life {
                 self.model.users,
                 "the users at {url}"
             );
+            for name in WRITERS {
+                let rights = || async {
+                    let mut auth = AuthClient::new(connect(&url).await?);
+                    let user =
+                        within(ANSWER_LIMIT, auth.user_get(AuthUserGetRequest { name: name.to_owned() }))
+                            .await?;
+                    let role =
+                        within(ANSWER_LIMIT, auth.role_get(AuthRoleGetRequest { role: name.to_owned() }))
+                            .await?;
+                    let prefixes: Vec<_> = role.perm.iter().map(|right| right.key.to_vec()).collect();
+                    Ok::<_, tonic::Status>((user.roles, prefixes))
+                };
+                let expected = (vec![name.to_owned()], vec![format!("/{name}/").into_bytes()]);
+                assert_eq!(ask_until(rights).await, expected, "the rights of {name} at {url}");
+            }
         }
+    }
+
+    /// Checks the team's use of its limit on keys against the `keys` that exist.
+    pub(super) async fn check_count_of_keys(&mut self, keys: &Keys) {
+        let prefix = format!("/{TEAM}/");
+        let count = keys.values().filter(|kv| kv.key.starts_with(prefix.as_bytes())).count();
+        let url = self.our_urls().remove(0);
+        until(async || {
+            let limits = http(&url, "GET", "/clients").await?.json["limits"].take();
+            let limit = limits.as_array().into_iter().flatten().find(|limit| limit["kind"] == "keys");
+            match limit.is_some_and(|limit| limit["used"] == count) {
+                true => Ok(()),
+                false => Err(format!("the team has {count} keys, but {url} reports {limits}")),
+            }
+        })
+        .await;
     }
 
     /// Waits until our members enforce the same limits, and count the same use of each prefix. They differ for a
