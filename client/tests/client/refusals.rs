@@ -89,17 +89,27 @@ async fn a_client_without_another_connection_stays() {
 }
 
 #[tokio::test]
-async fn raw_streams_and_forwarded_calls_announce_no_retries() {
+async fn raw_streams_announce_no_retries() {
     let (client, fakes, _servers) = cluster::<2>().await;
     for fake in &fakes {
         fake.isolate();
     }
     client.range_stream(RangeRequest::default()).await.unwrap();
-    client
-        .forward(|| http::Request::post("/etcdserverpb.KV/Put").body(Body::empty()).unwrap())
-        .await
-        .unwrap();
     assert_eq!(fakes.each_ref().map(|fake| fake.script().refusals), [0; 2]);
+}
+
+#[tokio::test]
+async fn forwarded_calls_reach_the_healthy_member_once() {
+    let (client, fakes, _servers) = cluster::<3>().await;
+    for fake in &fakes[..2] {
+        fake.isolate();
+    }
+    // Five zeros are the gRPC frame of an empty message.
+    let put = || http::Request::post("/etcdserverpb.KV/Put").body(Body::new("\0".repeat(5))).unwrap();
+    for _ in 0..3 {
+        client.forward(put).await.unwrap();
+    }
+    assert_eq!(fakes.each_ref().map(|fake| fake.script().calls), [0, 0, 3]);
 }
 
 #[tokio::test]
