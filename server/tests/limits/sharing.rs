@@ -367,6 +367,7 @@ async fn doctor_and_the_log_name_who_has_filled_the_quota_and_the_remedy_works()
     let Some((mut cluster, url)) = start(1, &["--quota-backend-bytes=4000000"]).await else { return };
     let batch = User::log_in(&url, "batch").await;
     batch.put("/web/1", 1000).await.unwrap();
+    ctl(&url, &format!("{ROOT} limit user batch --requests 200")).await;
     wait_until("the quota is full", async || batch.put("/batch/state", 200_000).await.is_err()).await;
     cluster.member(0).logs("the quota is used up", 1).await;
     let log = cluster.member(0).log();
@@ -408,7 +409,9 @@ async fn doctor_and_the_log_name_who_has_filled_the_quota_and_the_remedy_works()
         assert!(output.status.success(), "{command}: {output:?}");
     }
     batch.put("/web/1", 1).await.unwrap();
-    await_limit(&url, "requests", "max", 500).await;
+    // The remedy has added the missing limit, and has not raised the existing one.
+    await_limit(&url, "write-bytes", "max", 1 << 20).await;
+    await_limit(&url, "requests", "max", 200).await;
 }
 
 /// The report of doctor, who logs in with `user_flag`.

@@ -148,8 +148,15 @@ pub(super) fn name_consumers(cluster: &Cluster, finding: &mut Finding) {
     }
 }
 
+/// Whether a limit of `max` would be tighter than the one that `subject` has. A suspension counts as a rate of 0,
+/// because it hides the stored rate.
+fn tightens(cluster: &Cluster, kind: Kind, subject: &str, max: u64) -> bool {
+    let mut limits = cluster.evidence.clients.iter().flat_map(|report| &report.limits).map(|one| &one.limit);
+    !limits.any(|limit| limit.kind == kind && limit.subject == subject && limit.max <= max)
+}
+
 /// Adds the commands that keep the same prefix and user from filling the quota again. Limits are keys, so these
-/// commands must come after the steps that make room.
+/// commands must come after the steps that make room. None of them raises a limit.
 pub(super) fn advise_limits(cluster: &Cluster, finding: &mut Finding) {
     const ADVICE: &str =
         "Once puts succeed again, set limits so that this does not recur. Adjust these values:";
@@ -157,14 +164,21 @@ pub(super) fn advise_limits(cluster: &Cluster, finding: &mut Finding) {
         // A third, so that the limit is below half of the quota even if the prefix has exceeded the quota.
         let kib = (bytes / 3).div_ceil(1024);
         let size = if kib < 1024 { format!("{kib}KiB") } else { format!("{}MiB", kib / 1024) };
-        let command = cluster.command(format_args!("limit prefix --bytes {size} -- {}", shell_word(prefix)));
-        finding.note(ADVICE).note(command);
+        if tightens(cluster, Kind::Bytes, prefix, kib * 1024) {
+            let command =
+                cluster.command(format_args!("limit prefix --bytes {size} -- {}", shell_word(prefix)));
+            finding.note(ADVICE).note(command);
+        }
     }
     let Some((user, _)) = heaviest_writer(cluster) else { return };
     let standing = standing_of(cluster, user);
+    let rates =
+        [(Kind::Requests, 500, " --requests 500"), (Kind::WriteBytes, 1 << 20, " --write-bytes 1MiB")];
+    let tighter = rates.into_iter().filter(|(kind, max, _)| tightens(cluster, *kind, user, *max));
+    let flags: String = tighter.map(|(_, _, flag)| flag).collect();
     let user = shell_word(user);
-    if standing != Standing::Exempt {
-        let command = cluster.command(format_args!("limit user --requests 500 --write-bytes 1MiB -- {user}"));
+    if standing != Standing::Exempt && !flags.is_empty() {
+        let command = cluster.command(format_args!("limit user{flags} -- {user}"));
         finding.note(ADVICE).note(command);
     }
     if standing == Standing::Account {
