@@ -378,6 +378,10 @@ async fn doctor_and_the_log_name_who_has_filled_the_quota_and_the_remedy_works()
     let refusal = try_ctl(&url, &format!("{ROOT} limit user batch --requests 0")).await.unwrap_err();
     assert!(refusal.contains("etcdctl limit suspend batch"), "{refusal}");
 
+    // A tenant may neither compact nor clear the alarm, so it is not told to.
+    let report = doctor(&url, "--user=web:secret").await.to_string();
+    assert!(report.contains("alarm-nospace") && !report.contains("ETCDCTL_ENDPOINTS="), "{report}");
+
     let report = doctor(&url, ROOT).await;
     let finding =
         report["findings"].as_array().unwrap().iter().find(|it| it["check"] == "alarm-nospace").unwrap();

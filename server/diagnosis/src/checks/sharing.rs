@@ -99,6 +99,11 @@ pub(super) fn name_slow_watchers(cluster: &Cluster, node: &MemberState, finding:
     }
 }
 
+/// Whether doctor is known to run as a user without the role root.
+pub(super) fn is_run_by_tenant(cluster: &Cluster) -> bool {
+    cluster.evidence.clients.iter().any(|report| !report.caller.is_empty() && !report.is_caller_root)
+}
+
 /// The prefix that takes the most space, and its bytes.
 fn largest_prefix<'a>(cluster: &Cluster<'a>) -> Option<&'a (String, u64)> {
     cluster.evidence.clients.iter().find_map(|report| report.largest_prefix.as_ref())

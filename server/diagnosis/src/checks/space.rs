@@ -38,7 +38,7 @@ pub(super) fn check(cluster: &Cluster, report: &mut Report) {
         corrupt(cluster, *id, kind, report);
     }
     let is_compacting = quota(cluster, &full, others.is_empty(), report);
-    history(cluster, is_compacting || !others.is_empty(), report);
+    history(cluster, is_compacting || !others.is_empty() || sharing::is_run_by_tenant(cluster), report);
     abandoned_check(cluster, report);
 }
 
@@ -132,6 +132,10 @@ fn quota(cluster: &Cluster, alarms: &[(u64, &str)], is_intact: bool, report: &mu
         // A compaction discards the history that shows which member is right, and `alarm disarm` clears every
         // alarm.
         finding.note("Resolve alarm-corrupt first, and then run this again.");
+        return false;
+    }
+    if sharing::is_run_by_tenant(cluster) {
+        finding.note("Delete the keys that you do not need. Only root can then free their space, so run doctor as root.");
         return false;
     }
     sharing::name_consumers(cluster, finding);
