@@ -527,6 +527,8 @@ async fn a_burst_of_calls_costs_no_lease_and_no_other_limit_lifts_a_suspension()
     }
     ctl(&url, &format!("{ROOT} limit prefix /another/ --keys 1")).await;
     assert_limited(renew().await, "suspended");
+    let report = doctor(&url, ROOT).await.to_string();
+    assert!(report.contains("limit resume -- batch"), "{report}");
     assert_eq!(ctl(&url, &format!("{ROOT} limit resume batch")).await, "OK\n");
     renew().await.unwrap();
 }

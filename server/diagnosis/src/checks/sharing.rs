@@ -4,7 +4,11 @@ use super::{
     super::{
         clients::shown_user,
         evidence::MemberState,
-        report::{Finding, Report, Severity::Warning, shell_word},
+        report::{
+            Finding, Report,
+            Severity::{self, Warning},
+            shell_word,
+        },
     },
     Cluster,
     space::QUOTA,
@@ -46,6 +50,14 @@ pub(super) fn check(cluster: &Cluster, report: &mut Report) {
             .evidence(format!("the limits allow {}, and the quota is {}", human_bytes(sum_bytes), human_bytes(quota_bytes)))
             .note("Lower the limits on bytes until their sum is below half of the quota, or raise --quota-backend-bytes.")
             .step(cluster.command("limit list"));
+    }
+    for one in limits().filter(|one| one.limit.kind.is_rate() && one.limit.max == 0) {
+        let user = &one.limit.subject;
+        report
+            .finding(Severity::Ok, "suspended", "Users are suspended, so all their requests fail.")
+            .evidence(format!("user {user} is suspended"))
+            .note("To end a suspension:")
+            .note(cluster.command(format_args!("limit resume -- {}", shell_word(user))));
     }
     let sizes = reports.iter().take(1).flat_map(|report| &report.limits);
     let sizes = sizes.filter(|one| matches!(one.limit.kind, Kind::Bytes | Kind::Keys) && one.limit.max > 0);
