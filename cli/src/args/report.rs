@@ -72,7 +72,8 @@ pub(super) fn failure(path: &[&'static Command], failure: Failure) {
     // does not get.
     if let Some(causes) = unreachable.filter(|_| !last_call.is_empty() && !failure.is_timeout) {
         remedy::show(&format!("cannot reach {causes}"));
-    } else if let Some(advice) = remedy::wrong_port(&last_call).or(advice) {
+    }
+    if let Some(advice) = remedy::wrong_port(&last_call).or(advice) {
         remedy::show(advice);
     } else if failure.code == exit::BAD_ARGS {
         remedy::show(&synopsis(path));

@@ -62,6 +62,16 @@ fn waiting_commands_report_unreachable_endpoint() {
 }
 
 #[test]
+#[ignore = "full tier"]
+fn a_dead_endpoint_does_not_hide_the_hint_for_another_error() {
+    let server = Server::start();
+    let endpoints = format!("--endpoints={},{}", nobody(), server.endpoint());
+    let args = [endpoints.as_str(), "get", "k", "--rev=99"];
+    Terminal::run(ETCDCTL, &args, server.dir.path(), &[("TERM", "xterm")])
+        .expect("shows the current revision");
+}
+
+#[test]
 fn bad_permission_type_lists_valid_types() {
     let said = refusal(&format!("--endpoints={} role grant-permission app rw /x", nobody()));
     assert!(said.contains("read, write and readwrite"), "{said}");
