@@ -20,7 +20,9 @@ pub enum ReportError {
     #[error("no response within --command-timeout")]
     Timeout,
     /// It lacks the route.
-    #[error("it runs etcd or an older oxetcd, which enforce no limits, or it serves HTTP on another port")]
+    #[error(
+        "it is a proxy, it serves HTTP on another port, or it runs etcd or an older oxetcd, which enforce no limits"
+    )]
     Unsupported,
     /// It has refused the request, with this message.
     #[error("{0}")]
