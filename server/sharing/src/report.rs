@@ -47,6 +47,8 @@ pub struct Report {
     pub caller: String,
     /// At [`LIMITS_PATH`], whether authentication is enabled and that user is root, to whom no limit applies.
     pub is_caller_root: bool,
+    /// From a gRPC proxy, the prefix that it adds to the caller's keys. The limits name whole keys.
+    pub namespace: String,
 }
 
 impl Report {

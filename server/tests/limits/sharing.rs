@@ -14,6 +14,7 @@ use crate::{
         client::by,
         pki::{Pki, data_dir, strs},
     },
+    api::proxies::proxy_at,
     harness::{
         ask,
         cluster::{Cluster, require_ours},
@@ -416,6 +417,39 @@ async fn doctor_and_the_log_name_who_has_filled_the_quota_and_the_remedy_works()
     // The remedy has added the missing limit, and has not raised the existing one.
     await_limit(&url, "write-bytes", "max", 1 << 20).await;
     await_limit(&url, "requests", "max", 200).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier"]
+async fn behind_a_proxy_a_plan_over_a_limit_writes_nothing() {
+    let Some((_cluster, url)) = start(1, &[]).await else { return };
+    for limit in ["prefix /team/a/ --keys 200", "prefix /other/ --keys 7", "user web --leases 9"] {
+        ctl(&url, &format!("{ROOT} limit {limit}")).await;
+    }
+    let proxy = proxy_at(&url, &["--namespace=/team"]);
+    let dir = tempfile::tempdir().unwrap();
+    let import = async |count: usize| {
+        let path = dir.path().join("keys.jsonl");
+        let lines = (0..count).map(|number| format!("{{\"key\":\"/a/{number}\",\"value\":\"v\"}}\n"));
+        std::fs::write(&path, lines.collect::<String>()).unwrap();
+        try_ctl(&proxy.address, &format!("--user=batch:secret import {}", path.display())).await
+    };
+    let stored = async || ctl(&url, &format!("{ROOT} get --prefix --keys-only /team/")).await;
+
+    let refusal = import(201).await.unwrap_err();
+    assert!(refusal.contains("the plan needs 201"), "{refusal}");
+    assert_eq!(stored().await, "");
+    import(200).await.unwrap();
+    assert_eq!(stored().await.split_whitespace().count(), 200);
+
+    // Even root sees only the limits of the namespace.
+    let listed = ctl(&proxy.address, &format!("{ROOT} limit list")).await;
+    assert!(
+        listed.contains("/team/a/") && !listed.contains("/other/") && !listed.contains("web"),
+        "{listed}"
+    );
+    let anonymous = try_ctl(&proxy.address, "limit list").await.unwrap_err();
+    assert!(anonymous.contains("user name is empty"), "{anonymous}");
 }
 
 /// The report of doctor, who logs in with `user_flag`.

@@ -18,6 +18,7 @@ mod options;
 mod pages;
 mod routes;
 mod tenant;
+mod tenant_limits;
 mod upstream;
 mod watch;
 

@@ -6,7 +6,7 @@ use super::{
     kv::{self, KvProxy},
     members::Members,
     metrics::Metrics,
-    pages, tenant,
+    pages, tenant, tenant_limits,
     upstream::{Upstream, status},
     watch::WatchProxy,
 };
@@ -16,6 +16,7 @@ use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::body::Incoming;
 use oxetcd_api::{etcdserverpb::MemberListRequest, internal::decoded_size};
 use oxetcd_client::leasing::Leasing;
+use oxetcd_sharing::report::LIMITS_PATH;
 use oxetcd_transport::server::{
     Account, Drained, Handler, Policy, Remote, ResponseFuture, boxed, inflated, is_compressed, is_grpc,
     redirect_to_clean_path,
@@ -53,6 +54,12 @@ impl Handler for Port {
         let routes = self.routes.clone();
         if self.serves_grpc && is_grpc(&request) {
             boxed(async move { routes.handle(request).await })
+        } else if self.serves_grpc && request.uri().path() == LIMITS_PATH {
+            // Not on the metrics listener, whose clients must not act with the proxy's certificate.
+            Drained::serve(request, |request| {
+                let (head, _) = request.into_parts();
+                boxed(async move { tenant_limits::page(&routes.upstream, &head.headers).await })
+            })
         } else {
             Drained::serve(request, |request| boxed(async move { routes.page(request).await }))
         }

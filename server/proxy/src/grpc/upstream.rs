@@ -2,8 +2,13 @@
 
 use super::Options;
 use crate::StartError;
-use oxetcd_client::{Client, Config, Error, FileTls, Namespace, internal::Endpoint};
-use std::{sync::Arc, time::Duration};
+use bytes::Bytes;
+use http::{Request, Response};
+use oxetcd_client::{
+    Client, Config, Error, FileTls, Namespace,
+    internal::{Endpoint, http_exchange},
+};
+use std::{io, sync::Arc, time::Duration};
 use tonic::{Status, metadata::MetadataMap};
 
 /// How long a call waits for a connection.
@@ -13,6 +18,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 #[derive(Clone, Debug)]
 pub(crate) struct Upstream {
     client: Client,
+    config: Arc<Config>,
     namespace: Arc<str>,
     is_ordered: bool,
 }
@@ -37,10 +43,15 @@ impl Upstream {
         config.max_receive_bytes = options.max_receive_bytes;
         let tls = options.members_tls.clone().unwrap_or_default();
         config.tls = FileTls::if_needed(tls, options.members_tls.is_some(), &config.endpoints)?;
-        let client = Client::connect(config).await.map_err(StartError::Client)?;
+        let client = Client::connect(config.clone()).await.map_err(StartError::Client)?;
         let client = if options.ordered { client.ordered_from_now() } else { client };
         let client = client.with_connect_timeout(CONNECT_TIMEOUT);
-        Ok(Upstream { client, namespace: options.namespace.as_str().into(), is_ordered: options.ordered })
+        Ok(Upstream {
+            client,
+            config: config.into(),
+            namespace: options.namespace.as_str().into(),
+            is_ordered: options.ordered,
+        })
     }
 
     /// The client for the proxy's own requests.
@@ -65,6 +76,20 @@ impl Upstream {
             None => self.client.clone(),
         };
         if requires_leader(metadata) { client.require_leader() } else { client }
+    }
+
+    /// Sends a plain HTTP request to the member at `endpoint`.
+    pub(crate) async fn exchange(
+        &self,
+        endpoint: &str,
+        request: Request<Bytes>,
+    ) -> io::Result<Response<Bytes>> {
+        http_exchange(&Endpoint::parse(endpoint), self.config.tls.as_ref(), request).await
+    }
+
+    /// The prefix of all keys of the proxy's clients.
+    pub(crate) fn namespace(&self) -> &str {
+        &self.namespace
     }
 
     /// Whether clients are confined to a key prefix.

@@ -73,13 +73,14 @@ fn growth_by_prefix<'a>(
     for step in plan.writes()? {
         let step = step?;
         let record = &step.record;
+        let key = [report.namespace.as_bytes(), &record.key].concat();
         let shape = PutShape {
-            key_bytes: record.key.len(),
+            key_bytes: key.len(),
             value_bytes: record.value.len(),
             is_new: step.action() == Action::Create,
             has_lease: record.lease != 0,
         };
-        for prefix in lengths.iter().filter_map(|length| record.key.get(..*length)) {
+        for prefix in lengths.iter().filter_map(|length| key.get(..*length)) {
             let Some(growth) = growths.get_mut(prefix) else { continue };
             match step.action() {
                 Action::Delete => growth.deleted_keys += 1,

@@ -75,7 +75,10 @@ impl Reports {
         let mut reports = Reports { members: Vec::new(), missing: Vec::new(), silent };
         for member in listed.iter().filter(|member| !member.client_ur_ls.is_empty()) {
             let id = format!("{:x}", member.id);
-            match fetched.values().flatten().find(|report| report.member_id == id) {
+            // A gRPC proxy lists proxies, which have no id, and relays the report of some member.
+            let is_proxy = member.id == 0;
+            match fetched.values().flatten().find(|report| is_proxy || report.member_id == id) {
+                Some(_) if is_proxy && !reports.members.is_empty() => {}
                 Some(report) => reports.members.push(report.clone()),
                 None => {
                     let error = member.client_ur_ls.iter().find_map(|url| fetched[url].as_ref().err());
