@@ -15,7 +15,7 @@ use crate::{
     print::{Format, Table, one_line},
 };
 use futures::future::join_all;
-use oxetcd_api::etcdserverpb::MemberListRequest;
+use oxetcd_api::etcdserverpb::{Member, MemberListRequest};
 use oxetcd_client::Client;
 pub(super) use oxetcd_diagnosis::clients::shown_user;
 use oxetcd_diagnosis::clients::{ReportError, fetch};
@@ -61,7 +61,7 @@ impl Reports {
         let listed = list.map_err(failed)?.members;
         let token = client.token();
         // The given endpoints may reach a member whose advertised URLs do not.
-        let advertised = listed.iter().flat_map(|member| &member.client_ur_ls);
+        let advertised = listed.iter().flat_map(|member| urls_of(session, member));
         let urls: BTreeSet<&String> = session.endpoints().iter().chain(advertised).collect();
         let fetches = urls.into_iter().map(async |url| {
             if silent.contains(url) {
@@ -75,13 +75,13 @@ impl Reports {
         let mut reports = Reports { members: Vec::new(), missing: Vec::new(), silent };
         for member in listed.iter().filter(|member| !member.client_ur_ls.is_empty()) {
             let id = format!("{:x}", member.id);
-            // A gRPC proxy lists proxies, which have no id, and relays the report of some member.
-            let is_proxy = member.id == 0;
+            // A proxy relays the report of any member.
+            let is_proxy = is_proxy(member);
             match fetched.values().flatten().find(|report| is_proxy || report.member_id == id) {
                 Some(_) if is_proxy && !reports.members.is_empty() => {}
                 Some(report) => reports.members.push(report.clone()),
                 None => {
-                    let error = member.client_ur_ls.iter().find_map(|url| fetched[url].as_ref().err());
+                    let error = urls_of(session, member).iter().find_map(|url| fetched[url].as_ref().err());
                     let reason =
                         error.map_or("its URLs lead to another member".to_owned(), ToString::to_string);
                     reports
@@ -101,6 +101,16 @@ impl Reports {
     pub(super) fn require_all(&self) -> Result<(), Failure> {
         if self.missing.is_empty() { Ok(()) } else { Err(failed(self.missing.join("; "))) }
     }
+}
+
+/// Whether `member` is a gRPC proxy, which lists itself without an id in place of the members.
+fn is_proxy(member: &Member) -> bool {
+    member.id == 0
+}
+
+/// The URLs at which `member` reports. By default a proxy advertises a loopback address, whatever it listens on.
+fn urls_of<'a>(session: &'a Session, member: &'a Member) -> &'a [String] {
+    if is_proxy(member) { session.endpoints() } else { &member.client_ur_ls }
 }
 
 /// Prints `rows` in the session's format. `cells` gives a row's text for each column of `header`.
