@@ -87,7 +87,9 @@ impl Life {
         self.cluster.member(index).terminate().await;
         let clone = self.cluster.copy_of(index).await;
         self.come_back(index).await;
-        assert!(self.is_refused(clone, "would vote twice").await, "a clone serves beside m{index}");
+        // If a busy original misses the clone's probe, the leader exposes the clone's older log instead.
+        let refusals = ["would vote twice", "has lost acknowledged log entries"];
+        assert!(self.is_refused(clone, &refusals).await, "a clone serves beside m{index}");
         self.cluster.discard(clone);
     }
 
@@ -113,7 +115,7 @@ impl Life {
             self.cluster.member(index).launch();
             return false;
         }
-        if !self.is_refused(index, WAY_OUT).await {
+        if !self.is_refused(index, &[WAY_OUT]).await {
             return false;
         }
         let log = self.cluster.discard(index).log();
@@ -123,13 +125,17 @@ impl Life {
         true
     }
 
-    /// Starts our server on data that it may have to refuse with these words, and returns whether it has.
-    async fn is_refused(&mut self, index: Index, words: &str) -> bool {
+    /// Starts our server on data that it may have to refuse with one of these texts, and returns whether it has.
+    async fn is_refused(&mut self, index: Index, texts: &[&str]) -> bool {
         self.configure(index, true);
         let member = self.cluster.member(index);
         member.launch();
         let Err(status) = member.ready_or_ended().await else { return false };
-        assert!(!status.success() && member.log().contains(words), "m{index} ended otherwise: {status}");
+        let log = member.log();
+        assert!(
+            !status.success() && texts.iter().any(|text| log.contains(text)),
+            "m{index} ended otherwise: {status}"
+        );
         true
     }
 }
