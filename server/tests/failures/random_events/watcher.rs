@@ -51,7 +51,7 @@ impl Watcher {
         let mut task = JoinSet::new();
         task.spawn(async move {
             let mut follower = Follower { log, must_list: true };
-            for turn in 0_usize.. {
+            for turn in 0..usize::MAX {
                 let urls = endpoints.borrow().clone();
                 if let Some(url) = urls.get(turn % urls.len().max(1)) {
                     // Any member may be down, so the next one is tried.
