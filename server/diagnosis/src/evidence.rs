@@ -88,17 +88,28 @@ impl Sample {
         }
     }
 
+    /// Whether this is a member without a leader that has left a call unanswered. It waits for the log entry of a
+    /// recent login, so further calls with that token would only wait too.
+    pub(super) fn is_cut_off(&self) -> bool {
+        matches!(self.status, Err(ReadError::Silent)) && self.has_metric("etcd_server_has_leader", 0.0)
+    }
+
+    fn has_metric(&self, name: &str, value: f64) -> bool {
+        self.metrics.as_ref().is_ok_and(|metrics| metrics.value(name) == Some(value))
+    }
+
     /// Whether to log in at this URL and retry: listing the members may have failed because of the token, and
     /// the member may be able to serve a login. A member refuses a simple token from another log, or hangs
     /// until it has applied the token's index.
     pub(super) fn may_need_login(&self) -> bool {
-        let has = |name, value| self.metrics.as_ref().is_ok_and(|metrics| metrics.value(name) == Some(value));
         let is_refused = match &self.members {
             Err(ReadError::Call(error)) => error.code() != Code::PermissionDenied,
             Err(ReadError::Timeout | ReadError::Silent) => self.metrics.is_ok(),
             _ => false,
         };
-        is_refused && !has("etcd_server_has_leader", 0.0) && !has("etcd_server_is_learner", 1.0)
+        is_refused
+            && !self.has_metric("etcd_server_has_leader", 0.0)
+            && !self.has_metric("etcd_server_is_learner", 1.0)
     }
 
     pub(super) fn cluster_id(&self) -> Option<u64> {

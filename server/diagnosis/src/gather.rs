@@ -133,6 +133,9 @@ async fn gather(doctor: &Doctor<'_>) -> Result<Evidence, TlsError> {
     }
     let again = urls.iter().zip(&first).map(async |(url, first)| match &first.status {
         Err(why) if first.metrics.is_err() => Sample::failed(why),
+        Err(why) if first.is_cut_off() => {
+            Sample { metrics: sampler.metrics_only(url).await, ..Sample::failed(why) }
+        }
         _ => sampler.sample(url).await,
     });
     let last = join_all(again).await;
@@ -177,6 +180,12 @@ fn add_new(urls: &mut Vec<String>, more: &[String]) {
             urls.push(url);
         }
     }
+}
+
+async fn read_metrics(client: &Client, url: &str, deadline: Instant) -> Reading<Metrics> {
+    let page = until(deadline, client.http_get(url, "/metrics")).await?;
+    let metrics = Metrics::parse(&String::from_utf8_lossy(&page));
+    metrics.member_id().map(|_| metrics).ok_or(ReadError::NoMetrics)
 }
 
 struct Sampler<'a> {
@@ -238,6 +247,7 @@ impl Sampler<'_> {
             if let Some(id) = last.member_id()
                 && last.cluster_id() == cluster_id
                 && last.metrics.as_ref().is_ok_and(has_limits)
+                && !last.is_cut_off()
             {
                 urls.entry(id).or_default().push(url);
             }
@@ -316,8 +326,8 @@ impl Sampler<'_> {
             };
             (status, members.map(|list| list.members), read)
         };
-        let ((mut status, members, read), page) =
-            tokio::join!(calls, until(deadline, client.http_get(url, "/metrics")));
+        let ((mut status, members, read), metrics) =
+            tokio::join!(calls, read_metrics(&client, url, deadline));
         // Probe the port only after a timeout, because a TLS server logs every connection without a
         // handshake.
         if matches!(status, Err(ReadError::Timeout))
@@ -325,14 +335,17 @@ impl Sampler<'_> {
         {
             status = Err(ReadError::Silent);
         }
-        let metrics = page
-            .map(|page| Metrics::parse(&String::from_utf8_lossy(&page)))
-            .and_then(|metrics| metrics.member_id().map(|_| metrics).ok_or(ReadError::NoMetrics));
         let chain = match status.as_ref().is_err_and(ReadError::is_expiry) {
             true => self.rejected_chain(url).await,
             false => recorder.and_then(|recorder| recorder.chain.get().cloned()),
         };
         Sample { status, members, metrics, read, chain: chain.unwrap_or_default() }
+    }
+
+    async fn metrics_only(&self, url: &str) -> Reading<Metrics> {
+        let mut config = self.config(url);
+        config.credentials = None;
+        read_metrics(&Client::connect(config).await?, url, self.doctor.deadline()).await
     }
 
     /// The error of a handshake does not say which certificate has expired.

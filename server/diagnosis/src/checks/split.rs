@@ -38,11 +38,8 @@ pub(super) fn check(cluster: &Cluster, report: &mut Report) -> bool {
     if seen.is_empty() {
         return false;
     }
-    let finding = report.finding(
-        Critical,
-        "split-brain",
-        "Endpoints with one cluster id serve different data, and each accepts writes.",
-    );
+    let finding =
+        report.finding(Critical, "split-brain", "Endpoints with one cluster id serve different data.");
     for line in seen.into_iter().chain(sides.iter().map(Side::describe)) {
         finding.evidence(line);
     }

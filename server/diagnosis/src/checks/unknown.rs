@@ -117,8 +117,14 @@ fn member(cluster: &Cluster, node: &MemberState, report: &mut Report) {
     }
     // A learner that autopilot is about to promote serves only its metrics.
     if node.status.is_none() && !(node.is_learner() && node.engine().is_some()) {
+        let is_cut_off = node.probes.iter().any(|probe| probe.last.is_cut_off());
+        let advice = if is_cut_off {
+            "A member without a leader cannot check a recent login. Resolve no-leader first."
+        } else {
+            CREDENTIALS
+        };
         let finding = match (node.answers(), cluster.is_connected(node)) {
-            (true, _) => report.finding(Unknown, "status", "The status of some members could not be read, so their alarms are unknown.").note(CREDENTIALS),
+            (true, _) => report.finding(Unknown, "status", "The status of some members could not be read, so their alarms are unknown.").note(advice),
             (false, is_connected) => report
                 .finding(Unknown, "unreachable", "Members cannot be reached from here, and were not examined.")
                 .evidence(match is_connected {

@@ -1,7 +1,10 @@
 //! Certificates, users, and what cannot be read.
 
 use super::{Doctor, output, restart_with, shell};
-use crate::harness::cluster::{Cluster, program, require_ours};
+use crate::harness::{
+    cluster::{Cluster, program, require_ours},
+    network::Fault,
+};
 use oxetcd_testkit::{free_address, require_program};
 use oxetcd_tls::{Authority, Subject};
 use std::{fs, process::Command};
@@ -88,6 +91,15 @@ async fn users_with_and_without_a_quorum() {
     wrong.finds(&["login", "member-list", "status"]).await;
     let root = anonymous.with(&["--user=root:secret"]);
     root.finds(&[]).await;
+
+    // The member cannot check a token that is newer than its log. That is no fault of the credentials.
+    cluster.isolate(2, Fault::Silent);
+    let report =
+        root.awaiting("cannot check a recent login").finds(&["fragile-quorum", "no-leader", "status"]).await;
+    assert!(!report.lines("status", "remedy").contains("--user"));
+    cluster.heal();
+    root.finds(&[]).await;
+
     cluster.kill(2);
     let remedy = root.finds(&["fragile-quorum", "member-down"]).await.lines("member-down", "remedy");
     assert!(remedy.contains("etcdctl --user=root member remove") && !remedy.contains("secret"), "{remedy}");
