@@ -1,6 +1,20 @@
 # Members start and serve with the settings of the compose file and of the static pod. Loopback addresses stand in for
-# the containers' networks.
+# the containers' networks. The three members of docs/failover.md run first.
 needs openssl curl
+mkdir failover
+(
+    cd failover
+    follow docs/failover.md "Start three members"
+    follow docs/failover.md "Kill the leader" 1 >printed
+    grep -x before printed
+    killed=127.0.0.1:${leader}2379
+    ETCDCTL_ENDPOINTS=$killed exits 1 etcdctl endpoint health --dial-timeout 100ms --command-timeout 200ms
+    follow docs/failover.md "Kill the leader" 2
+    ETCDCTL_ENDPOINTS=$killed has after failover
+    follow docs/failover.md "Stop the members"
+    wait
+)
+
 for m in 1 2 3; do
     sed -E "s|//m([123]):|//127.0.1.\1:|g; s|0\.0\.0\.0|127.0.1.$m|; s|/var/lib/etcd|m$m|" \
         "$CHECKOUT/packaging/compose.yaml" >m$m.yaml
