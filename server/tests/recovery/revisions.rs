@@ -2,7 +2,7 @@
 
 use crate::harness::{
     ask,
-    cluster::{Cluster, program, require_ours},
+    cluster::{Cluster, copy_dir, program, require_ours},
     network::Index,
     recovery::{BUMP, NO_RECONFIG_CHECK},
     verdict::ask_until,
@@ -207,4 +207,33 @@ async fn a_forced_start_bumps_the_revision_only_if_it_may_lack_writes() {
         assert_eq!(revision(&mut cluster, added).await, forced);
         cluster.assert_equal_hashes().await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
+async fn a_forced_start_that_overrules_a_refusal_bumps_the_revision() {
+    if !require_ours() {
+        return;
+    }
+    // The leader must outlast the other voter's restarts, because only it remembers what that voter acknowledged.
+    let mut cluster = Cluster::start_with(&program(), 2, &["--election-timeout=50000"]).await;
+    cluster.put_everywhere("key", "kept").await;
+    let leader = cluster.leader().await;
+    let victim = cluster.others(&[leader])[0];
+    let data_dir = cluster.member(victim).data_dir();
+    let old = data_dir.with_file_name("old");
+    cluster.kill(victim);
+    copy_dir(&data_dir, &old);
+    cluster.restart(victim).await;
+    cluster.put_everywhere("key", "lost").await;
+    let seen = revision(&mut cluster, leader).await;
+
+    cluster.kill(victim);
+    std::fs::remove_dir_all(&data_dir).unwrap();
+    std::fs::rename(&old, &data_dir).unwrap();
+    cluster.member(victim).launch();
+    assert!(!cluster.member(victim).end().await.success());
+    cluster.force_new(victim).await;
+    cluster.assert_everywhere("key", Some("kept")).await;
+    assert!((seen + 1..EXACT_BELOW).contains(&revision(&mut cluster, victim).await));
 }

@@ -132,7 +132,8 @@ pub(super) fn run(
         members: &peers,
     };
     markers::update(snap_dir, |stored| boot::forget_replaced(stored, &facts))?;
-    let start = boot::decide(&markers::read(snap_dir), &facts, flag, || {
+    let stored = markers::read(snap_dir);
+    let start = boot::decide(&stored, &facts, flag, || {
         let voters = members().filter(|member| !member.is_learner).cloned().collect();
         (forcing.has_quorum)(Ids { member: id, cluster: log.cluster_id }, voters)
     });
@@ -142,7 +143,10 @@ pub(super) fn run(
         // A restored member that has never had a leader may still have its provisional revision.
         let is_provisional =
             Marker::Restored.exists(snap_dir) && boot::is_fresh(log.restored.hard_state.term());
-        if is_durable && (is_provisional || flag.is_some_and(|flag| boot::may_lack_writes(&facts, flag))) {
+        // A refusal shows that the cluster had other data, however few voters it has.
+        let may_lack_writes =
+            !stored.refusals.is_empty() || flag.is_some_and(|flag| boot::may_lack_writes(&facts, flag));
+        if is_durable && (is_provisional || may_lack_writes) {
             Marker::BumpPending.store(snap_dir, "")?;
         }
         rewrite(log, pending_change, &membership)?;
