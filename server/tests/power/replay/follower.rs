@@ -5,7 +5,7 @@ use super::{
     cuts::{Cuts, Verdict, WriteImage},
     peer::{Identity, Peer},
     recording::{PATIENCE, Recording, new_root},
-    state::{DATABASE, State, call, engines, member, put, read_log, recover},
+    state::{DATABASE, call, engines, keys_after_forced_start, member, put, read_log},
 };
 use crate::support::Server;
 use oxetcd_consensus::raftpb::{Entry, Message, MessageType, Snapshot};
@@ -30,7 +30,7 @@ struct Lagging {
     /// The term and index of the snapshot.
     position: (u64, u64),
     database: Vec<u8>,
-    state: State,
+    keys: Value,
 }
 
 fn retried(server: &Server, method: &str, request: &Value) -> Value {
@@ -82,8 +82,9 @@ impl Lagging {
         let snapshot = Export::new(checkpoint).unwrap().raft_snapshot().unwrap();
         let position = snapshot.metadata.as_ref().map(|at| (at.term(), at.index())).unwrap();
         let database = fs::read(path).unwrap();
-        let state = recover(ahead.path(), &["--force-new-cluster"]).unwrap().state;
-        Lagging { root, member, leader, snapshot, position, database, state }
+        let keys = keys_after_forced_start(ahead.path()).unwrap();
+        assert_eq!(keys.as_array().map(Vec::len), Some(4));
+        Lagging { root, member, leader, snapshot, position, database, keys }
     }
 
     /// Leads the member through the acknowledgements that [`Lagging::judge`] lists.
@@ -138,7 +139,10 @@ impl Lagging {
         let has_snapshot = (log.start.term(), log.start.index()) == self.position;
         if has_snapshot {
             // Only a member with a quorum serves clients.
-            self.state.expect_in(root.path(), &["--force-new-cluster"])?;
+            let keys = keys_after_forced_start(root.path())?;
+            if keys != self.keys {
+                return Err(format!("the member has {keys} instead of {}", self.keys));
+            }
         }
         let saved = &log.hard_state;
         let has_voted = |term, id| saved.term() > term || (saved.term() == term && saved.vote() == id);

@@ -88,7 +88,7 @@ fn judge(image: WriteImage, engine: &str, promises: &[Promise]) -> Verdict {
         open_reader(&database, Duration::from_secs(60)).is_ok_and(|reader| reader.check().is_ok());
     let found = recover(root.path(), &["--backend", engine])?;
     if Points::for_engine(engine) == Points::All {
-        found.state.expect_in(root.path(), &[]).map_err(|error| format!("at the second start, {error}"))?;
+        found.state.expect_in(root.path()).map_err(|error| format!("at the second start, {error}"))?;
     }
     let is_kept = |promise: &Promise| {
         promise.state == found.state

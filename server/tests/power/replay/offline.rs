@@ -92,10 +92,10 @@ fn snapshot_restore() {
             let root = copy.path();
             if read_tree(root).values().all(Option::is_none) {
                 run(restore(root))?;
-                return state.expect_in(root, &[]).map(|()| 0);
+                return state.expect_in(root).map(|()| 0);
             }
             let log = read_log(root);
-            match state.expect_in(root, &[]) {
+            match state.expect_in(root) {
                 // The refusal says to remove the directory, which leads to the case above.
                 Err(refusal) if refusal.contains("the command that created it was interrupted") => Ok(0),
                 started => started.and(log).map(|_| 1),
@@ -116,14 +116,14 @@ fn check_rewrite<T: PartialEq>(name: &str, engine: &str, args: &[&str], outcome:
     Cuts::check(name, history, |image| {
         let root = image();
         let is_done = outcome(root.path()) == result;
-        state.expect_in(root.path(), &[])?;
+        state.expect_in(root.path())?;
         // The start has removed the leftovers, with which a repetition must cope too.
         let root = image();
         run(command(root.path()))?;
         if outcome(root.path()) == before {
             return Err("the repeated command has changed nothing".to_owned());
         }
-        state.expect_in(root.path(), &[]).map(|()| usize::from(is_done))
+        state.expect_in(root.path()).map(|()| usize::from(is_done))
     });
 }
 

@@ -80,10 +80,20 @@ impl State {
     }
 
     /// Fails unless a start on `root` finds this state.
-    pub(super) fn expect_in(&self, root: &Path, flags: &[&str]) -> Result<(), String> {
-        let found = recover(root, flags)?.state;
+    pub(super) fn expect_in(&self, root: &Path) -> Result<(), String> {
+        let found = recover(root, &[])?.state;
         if found == *self { Ok(()) } else { Err(format!("the member has {found:?} instead of {self:?}")) }
     }
+}
+
+/// The keys and values that a forced start on `root` finds. Its revision and its hash depend on the clock.
+pub(super) fn keys_after_forced_start(root: &Path) -> Result<Value, String> {
+    let server = Server::launch(member(root, &["--force-new-cluster"]))
+        .map_err(|exited| format!("no start: {}", exited.output))?;
+    let range = call(&server, "kv/range", &json!({"key": "AA==", "range_end": "AA=="}))?;
+    server.kill();
+    read_log(root)?;
+    Ok(range.parse::<Value>().unwrap()["kvs"].take())
 }
 
 /// What a start has found.
