@@ -2,7 +2,7 @@
 
 use super::{AGE, Archive, FAILURES, metric, put, stop, until};
 use crate::harness::{ask, cluster::copy_dir, recovery::etcdutl};
-use oxetcd_testkit::{Server, beside, server_program};
+use oxetcd_testkit::{Server, beside, poll::wait_until, server_program};
 use std::{fs, process::Command};
 
 const FORCE: &str = "--force-new-cluster";
@@ -108,8 +108,12 @@ async fn a_history_that_has_overtaken_an_older_one_does_not_pass_for_its_continu
         let bases = || archive.objects("/base/").iter().filter(|name| !name.contains('#')).count();
         for _ in 0..3 {
             let known = bases();
-            put(&server.url(), "other").await;
-            until("another base is uploaded", || bases() > known).await;
+            // An idle cluster takes no bases.
+            wait_until("another base is uploaded", async || {
+                put(&server.url(), "other").await;
+                bases() > known
+            })
+            .await;
         }
         stop(server);
         let restored = archive.value(&[]);
