@@ -74,7 +74,9 @@ async fn a_cluster_is_wiped_or_restored_one_member_at_a_time() {
             cluster.member(index).restore_as_configured(&backup);
         }
         cluster.member(2).launch();
-        cluster.member(2).logs("serving peers", 1).await;
+        let listens =
+            if restores { "waiting for a majority of the restored members" } else { "serving peers" };
+        cluster.member(2).logs(listens, 1).await;
         for index in [0, 1] {
             // A supervisor repeats a start whose question has timed out.
             crate::harness::autopilot::until(async || {
