@@ -28,6 +28,7 @@ mod order;
 mod ordering;
 mod prefix;
 mod refusals;
+mod report;
 mod responses;
 mod runtime;
 mod shared;
@@ -63,6 +64,7 @@ pub use watch::{Watch, Watcher};
 pub mod internal {
     pub use crate::{
         http::{HttpConnection, http_exchange},
+        report::{ReportError, fetch as fetch_report, shown_user},
         transport::{DialCause, DialFailure, Endpoint},
     };
 }

@@ -3,17 +3,19 @@
 //! Field names, order and formats are those of etcd's line, because scripts parse it. Go-specific fields are
 //! omitted.
 
+use crate::extras::ExtrasConfig;
 use oxetcd_config::{AutoCompaction, ClusterState, Config, Url};
 use oxetcd_gotext::duration::GoDuration;
 use oxetcd_logging::{Level, Notice};
 use std::{path::Path, time::Duration};
 
 /// Logs all settings, as one line.
-pub(crate) fn announce(config: &Config) {
+pub(crate) fn announce(config: &Config, extras: &ExtrasConfig) {
     let line = Notice::new(Level::Info, "starting an etcd server")
         .with("etcd-version", oxetcd_config::VERSION)
         .with("terminal.fields", ["etcd-version", "name", "data-dir", "backend"])
         .with("git-sha", env!("OXETCD_GIT_SHA"));
+    let line = extras.announce(config, line);
     let line = requests(cluster(addresses(member(line, config), config), config), config);
     oxetcd_logging::log_notices(&[line]);
 }
@@ -21,15 +23,8 @@ pub(crate) fn announce(config: &Config) {
 fn member(line: Notice, config: &Config) -> Notice {
     let member = &config.member;
     let raft = &config.raft;
-    let member_dir = member.data_dir.join("member");
-    let log_dir = member.wal_dir.clone().unwrap_or_else(|| member_dir.join("wal"));
-    let line = match &config.datastore.endpoint {
-        Some(endpoint) => line
-            .with("datastore-endpoint", endpoint.to_string())
-            .with("datastore-cache-bytes", oxetcd_node::datastore_cache_bytes(config))
-            .with("datastore-member-timeout", time(config.datastore.member_timeout)),
-        None => line,
-    };
+    let member_dir = member.dir().member();
+    let log_dir = member.wal_path();
     let dedicated = member.wal_dir.as_deref().map(shown).unwrap_or_default();
     line.with("member-initialized", holds_files(&log_dir))
         .with("name", &member.name)

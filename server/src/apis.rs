@@ -2,16 +2,18 @@
 
 use crate::{
     audit::audited,
-    http::{Access, Decode, Http, Role, Text, passwordless},
+    http::{Access, Http, Role},
 };
-use bytes::Bytes;
 use hyper::{Method, Request, Response, body::Incoming};
 use oxetcd_config::Config;
 use oxetcd_gateway::Gateway;
-use oxetcd_node::Node;
+use oxetcd_node::{
+    RunningNode,
+    extra::{Audience, Route},
+};
 use oxetcd_services::{Audit, Dispatch};
 use oxetcd_transport::server::{
-    Account, Drained, Listener, Remote, ResponseFuture, boxed, redirect_to_clean_path,
+    Account, Drained, Listener, Remote, ResponseFuture, Text, boxed, redirect_to_clean_path,
 };
 use oxetcd_v2http::V2Api;
 use std::{net::Ipv4Addr, sync::Arc};
@@ -25,8 +27,6 @@ pub(crate) struct Apis {
     grpc: Arc<Dispatch>,
     gateway: Option<Arc<Gateway>>,
     v2: Option<V2Api>,
-    console: bool,
-    decode: Decode,
     pub(crate) http: Http,
 }
 
@@ -34,10 +34,11 @@ impl Apis {
     /// Long-running requests end when `closing` is cancelled.
     pub(crate) fn new(
         config: &Config,
-        member: &Node,
+        running: &RunningNode,
         audit: Option<Arc<Audit>>,
         closing: &CancellationToken,
     ) -> Self {
+        let member = running.node();
         let grpc = Arc::new(Dispatch::for_node(member.clone(), closing.clone(), audit.clone()));
         let listen = &config.listen;
         let gateway = listen.grpc_gateway.then(|| {
@@ -46,23 +47,27 @@ impl Apis {
             Arc::new(Gateway::with_service(call, member.limits().max_message_bytes()))
         });
         Apis {
-            console: gateway.is_some() && config.listen.console,
             v2: listen.v2.then(|| V2Api { closing: closing.clone() }),
-            decode: Decode::new(config.limits.max_request_bytes),
-            http: Http::new(config, member, Role::Client, audit),
+            http: Http::new(config, running, Role::Client, audit),
             gateway,
             grpc,
         }
     }
 
-    /// Logs where a browser finds the console on a listener that serves HTTP, and returns that URL.
-    pub(crate) fn announce_console(&self, listener: &Listener) -> Option<String> {
-        let mut address = listener.tcp_address().filter(|_| self.console)?;
+    /// The routes of extras for browsers, which need the JSON gateway.
+    fn pages(&self) -> impl Iterator<Item = &Route> {
+        self.gateway.iter().flat_map(|_| self.http.routes_for(Audience::Browsers))
+    }
+
+    /// Logs where a browser finds the first page on a listener that serves HTTP, and returns that URL.
+    pub(crate) fn announce_page(&self, listener: &Listener) -> Option<String> {
+        let path = self.pages().next()?.path;
+        let mut address = listener.tcp_address()?;
         if address.ip().is_unspecified() {
             address.set_ip(Ipv4Addr::LOCALHOST.into());
         }
         let scheme = if listener.tls.is_some() { "https" } else { "http" };
-        let url = format!("{scheme}://{address}/console/");
+        let url = format!("{scheme}://{address}{path}/");
         tracing::info!(url, terminal.routine = true, "serving the console");
         Some(url)
     }
@@ -78,8 +83,8 @@ impl Apis {
             let refusal = Status::permission_denied(why);
             return Drained::serve(request, |_| boxed(async { refusal.into_http() }));
         }
-        if self.console
-            && browser::is_json_call(&request)
+        if browser::is_json_call(&request)
+            && self.pages().next().is_some()
             && let Some(gateway) = &self.gateway
         {
             let adapt = browser::adapter(&request);
@@ -100,19 +105,12 @@ impl Apis {
             return refusal.into_response();
         }
         let redirect = redirect_to_clean_path(&request);
-        if self.console && redirect.is_none() {
-            if path == Decode::PATH {
-                return self.decode.answer(request).await.into_response();
-            }
-            if path == passwordless::PATH {
-                return passwordless::answer(&self.http.member, &request).await.into_response();
-            }
-            let page = browser::console_path(&request);
-            if let Some(file) = oxetcd_console::respond(request.method(), page, request.uri().query()) {
-                return file.map(|text| Body::new(http_body_util::Full::<Bytes>::from(text)));
-            }
+        if redirect.is_none()
+            && let Some(page) = self.pages().find(|page| browser::asks_for(&request, page.path))
+        {
+            return page.answer(request).await.into_response();
         }
-        let gateway = self.gateway.as_ref().filter(|_| oxetcd_gateway::serves(path));
+        let gateway = if oxetcd_gateway::serves(path) { self.gateway.as_ref() } else { None };
         if gateway.is_some()
             && self.http.member.users().is_enabled()
             && let Some(refusal) = Access::ambiguity(&request)
@@ -124,7 +122,9 @@ impl Apis {
         let mut response = if request.method() == Method::OPTIONS {
             // A browser's preflight.
             Text::ok("").with_type("").into_response()
-        } else if let Some(v2) = self.v2.as_ref().filter(|_| oxetcd_v2http::is_ours(path)) {
+        } else if let Some(v2) = &self.v2
+            && oxetcd_v2http::is_ours(path)
+        {
             // The v2 API redirects its own paths, by the rules of etcd 3.5.
             let serve = |request| response_of(v2.clone().respond(self.http.member.clone(), request));
             audited(self.http.audit.as_ref(), request.map(Drained::into_inner), remote, serve).await

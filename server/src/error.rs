@@ -30,20 +30,10 @@ pub enum Error {
          LimitMEMLOCK=infinity in a systemd unit)"
     )]
     LockMemory(#[source] io::Error),
-    /// `ETCD_ROOT_PASSWORD` holds no usable password.
-    #[error(
-        "ETCD_ROOT_PASSWORD must be one line of UTF-8 that is not blank and has at most 72 bytes; correct it, or unset it"
-    )]
-    RootPasswordVariable,
-    /// `--root-password-file` holds no usable password.
-    #[error("--root-password-file {}: {source}", oxetcd_gotext::os::shown_password_file(path))]
+    /// `--root-password-file` or `ETCD_ROOT_PASSWORD` holds no usable password.
+    #[error(transparent)]
     #[doc(hidden)]
-    RootPassword {
-        /// The file.
-        path: PathBuf,
-        /// What is wrong with it.
-        source: io::Error,
-    },
+    RootPassword(#[from] oxetcd_checks::RootPasswordError),
     /// The member would start empty beside its data.
     #[error(transparent)]
     #[doc(hidden)]

@@ -6,14 +6,13 @@
 mod announce;
 mod apis;
 mod audit;
-mod check_config;
-mod check_move;
+pub mod config;
 mod error;
+mod extras;
 mod http;
 mod member;
 mod notify;
 mod port;
-mod self_check;
 #[cfg(feature = "testing")]
 mod testing;
 
@@ -22,17 +21,6 @@ pub use member::{Addresses, Member};
 pub use oxetcd_node::{DataError, FatalError, MembershipError, SettingError};
 #[cfg(feature = "testing")]
 pub use testing::{TestCluster, TestMember};
-
-/// A member's settings, for [`Member::launch`].
-pub mod config {
-    pub use oxetcd_config::{
-        ArchiveConfig, AuthConfig, AutoCompaction, AutoDefragConfig, AutopilotConfig, ClusterConfig,
-        ClusterError, ClusterState, Config, ConfigError, DatastoreConfig, DatastoreEndpoint, Discovery, Exit,
-        FeatureGates, Keepalive, LimitsConfig, ListenConfig, MemberConfig, MetricsLevel, ObserveConfig,
-        RaftConfig, SecurityConfig, SocketOptions, StorageConfig, TlsConfig, TlsOptions, TlsVersion,
-        TracingConfig, Url,
-    };
-}
 
 /// Logging in etcd's format: call `install(&config.log, config.log_style)`, and keep its result.
 pub mod logging {
@@ -45,7 +33,8 @@ pub mod logging {
 #[doc(hidden)]
 pub mod internal {
     pub use crate::{
-        check_config::run as check_config, check_move::run as check_move, notify::ready as notify_ready,
+        extras::{check_config, check_move},
+        notify::ready as notify_ready,
     };
 }
 

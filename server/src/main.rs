@@ -3,11 +3,12 @@
 
 mod entry_point;
 
-use oxetcd_config::{self as config, Config, Program, Run};
+use oxetcd_config::{self as config, Program, Run};
 use oxetcd_gotext::{hint, os::causes};
 use oxetcd_logging as logging;
 use oxetcd_server::{
     Member,
+    config::Config,
     internal::{check_config, check_move, notify_ready},
 };
 use oxetcd_transport::server::raise_limit;

@@ -6,20 +6,22 @@ mod smb;
 mod sockets;
 mod waiting;
 
-pub(crate) use root_user::{RootPassword, read_password as read_root_password};
 pub(crate) use runtime::MemberRuntime;
 pub use sockets::Addresses;
+#[cfg_attr(not(feature = "extras"), allow(unused_imports, reason = "only some extras wait"))]
+pub(crate) use waiting::wait_for_cluster;
 
 use crate::{
     Error,
     announce::announce,
     apis::Apis,
+    config::{Config, CoreConfig},
+    extras::{self, Extras},
     http::{Http, PeerCertificates, PeerHttp, Role, check_all},
     port::{Port, Speaks},
-    self_check::{certificates, membership},
 };
 use futures::future::BoxFuture;
-use oxetcd_config::Config;
+use oxetcd_checks::{RootPassword, certificates, check_unnamed_dir, membership, read_root_password};
 use oxetcd_node::{FatalError, Node, PreparedNode, RestoreAgreement, RunningNode};
 use oxetcd_services::Audit;
 use oxetcd_storage::EngineFactory;
@@ -95,7 +97,7 @@ impl Member {
         config: Config,
         factory: Option<Arc<dyn EngineFactory>>,
     ) -> Result<Member, Error> {
-        let share = smb::warn(&config);
+        let share = smb::warn(&config.core());
         loop {
             let runtime = MemberRuntime::new(oxetcd_node::async_workers(&config))?;
             match Member::launch_in(runtime, config.clone(), factory.clone()).await {
@@ -105,11 +107,11 @@ impl Member {
         }
     }
 
-    /// Records `error` in the data directory if autopilot can repair it by replacing the member. Returns
+    /// Records `error` in the data directory if an extra can repair it by replacing the member. Returns
     /// whether it did; the caller should then launch the member again with `config`.
     #[doc(hidden)]
     pub fn prepare_replacement(config: &Config, error: &Error) -> bool {
-        matches!(error, Error::Node(error) if oxetcd_node::note_failure(config, error))
+        matches!(error, Error::Node(error) if extras::note_failure(&config.core(), error))
     }
 
     /// The bound addresses, with the actual ports if it was configured with port 0.
@@ -134,25 +136,31 @@ impl Member {
         config: Config,
         factory: Option<Arc<dyn EngineFactory>>,
     ) -> Result<Member, Error> {
-        announce(&config);
-        check_unnamed_dir(&config, |warning| tracing::warn!("{warning}"))?;
+        let settings = config.extras.clone();
+        let config = config.core();
+        announce(&config, &settings);
+        check_unnamed_dir(&config, |warning| tracing::warn!("{warning}"))
+            .map_err(|error| Error::DataDir(error.into()))?;
         let root_password = read_root_password(&config, |warning| tracing::warn!("{warning}"))?;
         let certificates = certificates::Monitor::new(&config);
         let mut prepared = PreparedNode::new(config).await?;
         certificates.export(prepared.metrics());
         prepared.metrics().server.identify_build(env!("CARGO_PKG_VERSION"), env!("OXETCD_GIT_SHA"));
-        waiting::wait_for_cluster(&mut prepared, &runtime, factory.is_some()).await?;
+        let extras = Extras::prepare(&settings, &prepared)?;
+        extras.find_cluster(&mut prepared, &runtime, factory.is_some()).await?;
         let config = prepared.config().clone();
         let sockets = Sockets::bind(&prepared, &runtime.control).await?;
         let open_audit = |path| Audit::append_to(path, prepared.metrics().audit_dropped.clone());
         let audit = config.observe.audit_log.as_deref().map(open_audit).transpose()?;
-        let opened = prepared.open(factory).await?;
+        let opened = extras.open(prepared, factory).await?;
         let (opened, sockets) = waiting::agree_on_revision(opened, sockets, &runtime).await?;
         let restore = opened.restore_agreement();
         if config.storage.memory_mlock {
             lock_memory()?;
         }
-        let running = runtime::within(runtime.control.clone(), async { opened.run() }).await?;
+        let effective = opened.prepared().config().clone();
+        let run = async { opened.run(|host| extras.plug_in(&effective, host)) };
+        let running = runtime::within(runtime.control.clone(), run).await?;
         let mut member = Member::new(running, sockets.addresses(), runtime);
         // Peers are served first: joining needs a leader.
         let Sockets { client, client_http, metrics, peer } = sockets;
@@ -160,10 +168,11 @@ impl Member {
         member.serve_metrics(&config, metrics);
         member.monitor_certificates(certificates);
         member.check_membership(&config).await;
-        member.running.join_cluster().await?;
+        member.running.join_cluster(Extras::published(&settings, &config, member.running.host())).await?;
         // A member that is removed or has failed is about to exit.
         let mut may_serve = !member.running.is_removed();
-        match root_password.filter(|_| may_serve) {
+        match root_password {
+            _ if !may_serve => {}
             Some(RootPassword::Usable(password)) => tokio::select! {
                 () = root_user::enable_users(&member.node, &password) => {}
                 () = member.failed() => may_serve = false,
@@ -171,10 +180,10 @@ impl Member {
             Some(RootPassword::Malformed(error)) if member.node.users().is_enabled() => {
                 tracing::warn!(%error, "ignored a malformed root password, because authentication is enabled");
             }
-            Some(RootPassword::Malformed(error)) => return Err(error),
+            Some(RootPassword::Malformed(error)) => return Err(error.into()),
             None => {}
         }
-        check_all(&member.node).await;
+        check_all(&member.node, member.running.extras()).await;
         if may_serve && !member.running.is_removed() {
             member.serve_clients(&config, (client, client_http), audit);
         }
@@ -192,9 +201,9 @@ impl Member {
 
     /// Warns of settings that the stored member list contradicts. That comes before the wait for a quorum,
     /// which they may prevent.
-    async fn check_membership(&self, config: &Config) {
+    async fn check_membership(&self, config: &CoreConfig) {
         // On an external database, a member registers its URLs anew at every startup.
-        if config.datastore.endpoint.is_some() {
+        if config.delegated.log.is_some() {
             return;
         }
         self.running.replay_log().await;
@@ -205,11 +214,11 @@ impl Member {
 
     fn serve_clients(
         &mut self,
-        config: &Config,
+        config: &CoreConfig,
         (listeners, http_listeners): (Vec<Listener>, Vec<Listener>),
         audit: Option<Arc<Audit>>,
     ) {
-        let apis = Arc::new(Apis::new(config, &self.node, audit, &self.closing));
+        let apis = Arc::new(Apis::new(config, &self.running, audit, &self.closing));
         let limits = net_limits(config);
         let speaks = if http_listeners.is_empty() { Speaks::Everything } else { Speaks::Grpc };
         let listeners = listeners.into_iter().map(|listener| (listener, speaks));
@@ -240,7 +249,7 @@ impl Member {
                 );
             }
             if speaks != Speaks::Grpc {
-                console = console.or(apis.announce_console(&listener));
+                console = console.or(apis.announce_page(&listener));
             }
             let memory = self.node.memory().clone();
             let renewals = self.runtime.renewals.clone();
@@ -255,20 +264,21 @@ impl Member {
             terminal.routine = true,
             "grpc service status changed"
         );
-        let endpoint = config.datastore.endpoint.as_ref();
-        let data_dir = std::path::absolute(&config.member.data_dir).ok().filter(|_| endpoint.is_none());
+        let endpoint = config.delegated.log.as_ref().map(|log| &log.address);
+        let data_dir =
+            if endpoint.is_none() { std::path::absolute(&config.member.data_dir).ok() } else { None };
         tracing::info!(
             terminal.ready_at = urls.join(", "),
             terminal.console = console,
             "terminal.data-dir" = data_dir.map(|dir| dir.display().to_string()),
-            "terminal.datastore-endpoint" = endpoint.map(ToString::to_string),
+            "terminal.datastore-endpoint" = endpoint,
             "ready to serve client requests"
         );
     }
 
     fn serve_peers(
         &mut self,
-        config: &Config,
+        config: &CoreConfig,
         listeners: Vec<Listener>,
         audit: Option<&Arc<Audit>>,
         restore: Option<Arc<RestoreAgreement>>,
@@ -280,7 +290,7 @@ impl Member {
                 terminal.routine = true,
                 "serving peers"
             );
-            let http = Http::new(config, &self.node, Role::Peer, audit.cloned());
+            let http = Http::new(config, &self.running, Role::Peer, audit.cloned());
             let handler = Arc::new(PeerHttp {
                 http: Arc::new(http),
                 certificates: PeerCertificates::of(config),
@@ -293,10 +303,10 @@ impl Member {
         }
     }
 
-    fn serve_metrics(&mut self, config: &Config, listeners: Vec<Listener>) {
+    fn serve_metrics(&mut self, config: &CoreConfig, listeners: Vec<Listener>) {
         for listener in listeners {
             tracing::info!(address = listener.address(), traffic = "metrics", "serving HTTP");
-            let http = Arc::new(Http::new(config, &self.node, Role::Metrics, None));
+            let http = Arc::new(Http::new(config, &self.running, Role::Metrics, None));
             let serving = serve(listener, http, net_limits(config), self.closing.clone());
             self.servers.spawn(self.running.essential("metrics-listener", serving));
         }
@@ -349,28 +359,7 @@ fn lock_memory() -> Result<(), Error> {
     Ok(())
 }
 
-/// Refuses to start empty if the store in `default.etcd` lists this member. An unreadable store only causes a
-/// warning: another member may be running there. Also refuses if this member was renamed, which shows in its
-/// peer URLs, unless those are the default.
-pub(crate) fn check_unnamed_dir(config: &Config, mut warn: impl FnMut(String)) -> Result<(), Error> {
-    let urls = config.cluster.advertise_peer.iter().map(ToString::to_string);
-    let urls: Vec<String> = urls.filter(|url| url != "http://localhost:2380").collect();
-    let checked = config.check_unnamed_dir(|dir| {
-        if !dir.ends_with("default.etcd") {
-            return oxetcd_datadir::members::belongs_to(dir, &urls);
-        }
-        oxetcd_datadir::members::lists_name(dir, &config.member.name).unwrap_or_else(|error| {
-            warn(format!(
-                "starting empty beside {}, which may hold this member's data: {error}",
-                dir.display()
-            ));
-            false
-        })
-    });
-    checked.map_err(|error| Error::DataDir(Box::new(error)))
-}
-
-fn net_limits(config: &Config) -> ConnectionLimits {
+fn net_limits(config: &CoreConfig) -> ConnectionLimits {
     ConnectionLimits {
         max_concurrent_streams: config.listen.max_concurrent_streams,
         keepalive_interval: config.listen.keepalive.interval,

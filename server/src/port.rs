@@ -1,14 +1,14 @@
 //! The protocols of a client port: gRPC and HTTP together, or on separate ports with
 //! `--listen-client-http-urls`.
 
-use crate::{
-    apis::Apis,
-    http::{Text, timeline},
-};
+use crate::apis::Apis;
 use http::StatusCode;
 use hyper::{Request, body::Incoming};
 use oxetcd_admission::Memory;
-use oxetcd_transport::server::{Account, Drained, Handler, Policy, Remote, ResponseFuture, boxed, is_grpc};
+use oxetcd_node::extra::Audience;
+use oxetcd_transport::server::{
+    Account, Drained, Handler, Policy, Remote, ResponseFuture, Text, boxed, is_grpc,
+};
 use std::sync::Arc;
 use tokio::runtime::Handle;
 
@@ -53,17 +53,21 @@ impl Handler for Port {
         remote: Remote,
         account: Option<Account>,
     ) -> ResponseFuture {
+        let path = request.uri().path();
         match (self.speaks, is_grpc(&request)) {
-            (_, false) if !self.accepts_http2() && !is_monitoring(request.uri().path()) => {
+            (_, false)
+                if let Some(text) = self.apis.http.refusal()
+                    && !is_monitoring(path) =>
+            {
                 Drained::serve(request, |_| {
-                    let text = "this member is a learner, and takes clients once autopilot has promoted it";
                     boxed(async move { Text::error(StatusCode::SERVICE_UNAVAILABLE, text).into_response() })
                 })
             }
             (Speaks::Everything | Speaks::Grpc, true) => self.apis.rpc(request, remote, account),
-            // etcdctl knows only the gRPC addresses, and asks for times and limits there.
+            // etcdctl knows only the gRPC addresses, and asks for limits and for the routes of extras there.
             (Speaks::Grpc, false)
-                if ![timeline::PATH, oxetcd_sharing::report::LIMITS_PATH].contains(&request.uri().path()) =>
+                if path != oxetcd_sharing::report::LIMITS_PATH
+                    && self.apis.http.route_of(Audience::Clients, path).is_none() =>
             {
                 Drained::serve(request, |_| {
                     let text =
@@ -92,16 +96,9 @@ impl Handler for Port {
                 "/etcdserverpb.Lease/LeaseRevoke",
             ],
             urgent_paths: Some((&["/etcdserverpb.Lease/LeaseKeepAlive"], self.renewals.clone())),
-            accepts_http2: Box::new(move || port.accepts_http2()),
+            // Clients that cannot connect fail over to another member.
+            accepts_http2: Box::new(move || port.apis.http.refusal().is_none()),
             memory: Some(self.memory.clone()),
         }
-    }
-}
-
-impl Port {
-    /// Refuses HTTP/2 while this learner awaits its promotion, so that clients fail over to the voters. A
-    /// learner would otherwise end the watches of clients that list its address.
-    fn accepts_http2(&self) -> bool {
-        !self.apis.http.member.cluster().awaits_promotion()
     }
 }

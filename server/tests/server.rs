@@ -7,6 +7,8 @@
 mod access;
 mod api;
 mod configuration;
+#[cfg(feature = "console")]
+#[path = "../../extras/console/tests/server/mod.rs"]
 mod console;
 mod failures;
 mod harness;
@@ -17,6 +19,7 @@ mod membership;
 mod migration;
 mod monitoring;
 #[cfg(feature = "postgres")]
+#[path = "../../extras/postgres/member/tests/server/mod.rs"]
 mod postgres;
 mod power;
 mod recovery;

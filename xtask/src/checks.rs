@@ -46,7 +46,7 @@ pub(crate) fn deny() -> Result<()> {
 /// tsc, eslint and prettier on the browser console.
 pub(crate) fn console() -> Result<()> {
     for arguments in [&["ci", "--ignore-scripts", "--no-audit", "--no-fund"][..], &["run", "check"]] {
-        command::run(Command::new("npm").args(arguments).current_dir(paths::root().join("server/console")))?;
+        command::run(Command::new("npm").args(arguments).current_dir(paths::root().join("extras/console")))?;
     }
     Ok(())
 }

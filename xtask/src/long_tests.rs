@@ -21,7 +21,7 @@ pub(crate) fn chains(count: u64, seed: u64) -> Result<()> {
 /// Checks that the schemas of `oxetcd-kube` are current, and that they decode Kubernetes' own samples.
 pub(crate) fn kube(regenerates: bool) -> Result<()> {
     const TEST: &str = "the_samples_of_kubernetes_decode_to_their_json_external";
-    let dir = paths::root().join("common/kube");
+    let dir = paths::root().join("extras/kube");
     let generate = |arguments: &[&str]| {
         command::output_of(
             Command::new("go").args(["run", "."]).args(arguments).current_dir(dir.join("generate")),

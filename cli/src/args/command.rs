@@ -66,6 +66,15 @@ impl Command {
             footer: "",
         }
     }
+
+    /// Stands for a command of an extra that this build lacks. It fails with `about`, which names the feature.
+    pub const fn not_built(name: &'static str, about: &'static str) -> Self {
+        let refuse: Handler = |invocation| {
+            let about = invocation.path.last().map_or("", |command| command.about);
+            Box::pin(async move { Err(Failure::new(crate::exit::BAD_FEATURE, about)) })
+        };
+        Command { run: Some(refuse), ..Command::new(name, about) }
+    }
 }
 
 impl std::fmt::Debug for Command {

@@ -3,10 +3,11 @@
 use super::{failed, modify, refuse_corrupt};
 use crate::{args::Failure, progress};
 use oxetcd_datadir::{DatadirError, Offline};
+use oxetcd_fs::DataDir;
 use std::{path::Path, time::Duration};
 
 pub(crate) fn run(dir: &str, wait: Duration) -> Result<(), Failure> {
-    refuse_corrupt(&Path::new(dir).join("member/snap")).map_err(failed)?;
+    refuse_corrupt(&DataDir::at(Path::new(dir)).snap()).map_err(failed)?;
     tracing::info!(path = dir, "defragmenting directory");
     let done = modify(dir, |dir| defragment(&Offline::locate(dir, wait)?, wait));
     done.map_err(|error| failed(format!("Failed to defragment etcd data[{dir}] ({error})")))?;

@@ -9,6 +9,7 @@ use crate::{
 };
 use oxetcd_config::{ClusterError, Url, bootstrap_members, parse_urls};
 use oxetcd_datadir::{EngineDir, Member, Offline, Restore, bump, member_id, members::stored_members};
+use oxetcd_fs::DataDir;
 use std::{
     fs,
     path::{self, Path, PathBuf},
@@ -105,7 +106,7 @@ pub(crate) async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     let wal_dir = matches.path(&WAL_DIR);
     let restore = Restore {
         snapshot: matches.arg(0).into(),
-        wal_dir: wal_dir.unwrap_or_else(|| data_dir.join("member/wal")),
+        wal_dir: DataDir::at(&data_dir).wal(wal_dir.as_deref()),
         data_dir,
         me,
         bump_revision: bump_amount(matches, members.len() == 1),
@@ -205,7 +206,10 @@ async fn to_datastore(matches: &Matches) -> Result<(), Failure> {
         return Err(Failure::new(exit::BAD_ARGS, message));
     }
     #[cfg(not(feature = "postgres"))]
-    return Err(Failure::new(exit::BAD_FEATURE, "this binary was built without the feature postgres"));
+    return Err(Failure::new(
+        exit::BAD_FEATURE,
+        "--datastore-endpoint needs a build with the cargo feature \"postgres\"",
+    ));
     #[cfg(feature = "postgres")]
     {
         let amount = bump_amount(matches, true);

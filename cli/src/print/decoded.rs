@@ -5,6 +5,11 @@ use crate::{exit, failure::Failure, go::quote::quote};
 use oxetcd_api::mvccpb::{Event, KeyValue};
 use oxetcd_kube::{Decoded, decode};
 
+/// A value as YAML, if it is an object of Kubernetes.
+pub(crate) fn as_yaml(value: &[u8]) -> Option<String> {
+    if let Ok(Decoded::Object(object)) = decode(value) { Some(object.to_yaml()) } else { None }
+}
+
 /// Prints the keys and events of one command.
 pub(crate) struct Decoder {
     out: Output,

@@ -5,6 +5,7 @@
 
 mod alarm;
 mod auth;
+#[cfg_attr(not(feature = "kube"), path = "no_decoder.rs")]
 mod decoded;
 mod endpoint;
 mod json;
@@ -18,7 +19,7 @@ mod table;
 mod tests;
 
 pub use auth::{PasswordChanged, RoleNamed, RoleRevoked, RoleShown, UserNamed, UserRole, UserShown};
-pub(crate) use decoded::Decoder;
+pub(crate) use decoded::{Decoder, as_yaml};
 pub use endpoint::{HashList, Health, HealthList, StatusList};
 pub use json::{Json, ToJson};
 pub use kv::WatchShown;

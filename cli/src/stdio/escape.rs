@@ -1,6 +1,6 @@
 //! Keeps stored text from controlling a terminal.
 
-use oxetcd_kube::is_printable;
+use oxetcd_gotext::words::is_printable;
 use std::{borrow::Cow, fmt::Write};
 
 /// `bytes` with control characters, and whatever is not UTF-8, written as in Go's string literals. Tabs and

@@ -6,6 +6,7 @@ use crate::{
     offline::refuse_corrupt,
     progress,
 };
+use oxetcd_fs::DataDir;
 use std::path::Path;
 
 static BACKEND: Flag =
@@ -23,7 +24,7 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     require(invocation, &[&BACKEND, &DATA_DIR])?;
     let dir = invocation.matches.text(&DATA_DIR);
     let target = invocation.matches.text(&BACKEND);
-    refuse_corrupt(&Path::new(&dir).join("member/snap")).map_err(failed)?;
+    refuse_corrupt(&DataDir::at(Path::new(&dir)).snap()).map_err(failed)?;
     let bar = progress::known_bytes(0);
     let done = modify(&dir, |dir| {
         oxetcd_datadir::convert_engine(dir, &target, wait(invocation), &mut |done, total| {

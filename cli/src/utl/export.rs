@@ -15,6 +15,7 @@ use oxetcd_api::{
     leasepb::Lease,
 };
 use oxetcd_datadir::{DatadirError, Survivor, read_applied_index};
+use oxetcd_fs::DataDir;
 use oxetcd_mvcc::{Error, Store};
 use oxetcd_storage::Table;
 use prost::Message as _;
@@ -109,7 +110,7 @@ fn data_dir_of(path: &Path) -> Option<PathBuf> {
     }
     // Links may lead into a data directory, and out of it.
     let mut spellings = [path.canonicalize(), path::absolute(path)].into_iter().flatten();
-    let database = spellings.find(|path| path.ends_with("member/snap/db"))?;
+    let database = spellings.find(|path| path.ends_with(DataDir::at(Path::new("")).database()))?;
     database.ancestors().nth(3).map(Path::to_owned)
 }
 

@@ -1,5 +1,6 @@
 //! etcdutl: its command tree. The commands work on the files of stopped members.
 
+#[cfg(feature = "archive")]
 mod archive;
 mod convert;
 mod defrag;
@@ -16,6 +17,7 @@ use crate::{
     exit,
     offline::{TIMEOUT, WRITE_OUT, failed, modify, style, wait},
 };
+use oxetcd_fs::DataDir;
 use std::{fmt::Display, path::Path};
 
 /// The program.
@@ -30,7 +32,10 @@ pub static ETCDUTL: Command = Command {
         &migrate::MIGRATE,
         &convert::CONVERT,
         &recover::RECOVER,
-        &archive::ARCHIVE,
+        cfg_select! {
+            feature = "archive" => &archive::ARCHIVE,
+            _ => &Command::not_built("archive", "archive needs a build with the cargo feature \"archive\""),
+        },
         &migrate_v2::MIGRATE_V2,
         &export::EXPORT,
         &utility::HELP,
@@ -58,8 +63,9 @@ fn usage(invocation: &Invocation, message: &str) -> Failure {
 /// The message of `error`. It points to `--wal-dir` if that was not given, and `data_dir` has a database but
 /// no WAL.
 fn with_wal_advice(error: impl Display, data_dir: &Path, wal_dir: Option<&Path>) -> String {
-    let has_files = |dir| data_dir.join(dir).read_dir().is_ok_and(|mut files| files.next().is_some());
-    if wal_dir.is_none() && has_files("member/snap") && !has_files("member/wal") {
+    let has_files = |dir: &Path| dir.read_dir().is_ok_and(|mut files| files.next().is_some());
+    let layout = DataDir::at(data_dir);
+    if wal_dir.is_none() && has_files(&layout.snap()) && !has_files(&layout.wal(None)) {
         return format!("{error}; if the member ran with --wal-dir, give that flag here too");
     }
     error.to_string()

@@ -12,6 +12,7 @@ use jiff::Timestamp;
 use oxetcd_datadir::{
     Finding, Loss, Marker, Offline, Recovery, Survivor, Window, read_applied_index, short_log_end,
 };
+use oxetcd_fs::DataDir;
 use oxetcd_mvcc::Store;
 use std::{
     path::{Path, PathBuf},
@@ -52,7 +53,7 @@ struct MemberState {
 
 impl MemberState {
     fn snap_dir(&self) -> PathBuf {
-        self.survivor.data_dir.join("member/snap")
+        DataDir::at(&self.survivor.data_dir).snap()
     }
 
     /// Whether the member stopped because its data differed from that of the majority.
@@ -147,18 +148,18 @@ fn show_histories(out: &Output, members: Vec<MemberState>) -> Result<(), Failure
 }
 
 fn inspect(dir: &Path, wal_dir: Option<&Path>, wait: Duration) -> Result<MemberState, ReadError> {
-    refuse_damaged(&dir.join("member/snap"))?;
+    refuse_damaged(&DataDir::at(dir).snap())?;
     let survivor = Survivor::from_wal(dir, wal_dir).map_err(|error| match error.is_damaged_log() {
         true => ReadError::DamagedLog(Box::new(error)),
         false => error.into(),
     })?;
     // A member that never applied an entry has no database.
-    let buffer = match dir.join("member/snap").is_dir() {
+    let buffer = match DataDir::at(dir).snap().is_dir() {
         true => Some(Offline::find_read_only(dir, wait)?.open_buffer(wait)?),
         false => None,
     };
     let applied = buffer.as_deref().map_or(Ok(0), read_applied_index)?;
-    Offline::check_reaches(&dir.join("member/snap"), applied, survivor.snapshot_index)?;
+    Offline::check_reaches(&DataDir::at(dir).snap(), applied, survivor.snapshot_index)?;
     let committed = applied.max(survivor.committed);
     if let Some(last) = short_log_end(survivor.snapshot_index, &survivor.entries, committed) {
         return Err(ReadError::ShortLog { data_dir: dir.to_owned(), committed, last });

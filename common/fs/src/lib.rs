@@ -1,6 +1,8 @@
 //! What every part that writes files needs from a Unix file system: durable names, the safe replacement of a
-//! file, free space, and syncs that leave room for the write-ahead log's.
+//! file, free space, and syncs that leave room for the write-ahead log's. It also has the layout of a
+//! member's data directory, which crates of every layer need.
 
+mod data_dir;
 mod durable;
 mod ownership;
 mod pace;
@@ -8,6 +10,7 @@ mod replacement;
 mod space;
 mod volume;
 
+pub use data_dir::DataDir;
 pub use durable::{create_synced, make_dir, rename, replace, sync_dir, sync_name};
 pub use ownership::{
     FileAccess, Ownership, copy_ownership, copy_tree_ownership, inherit_owner, without_digits,

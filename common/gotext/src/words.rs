@@ -44,6 +44,12 @@ pub fn human_bytes(bytes: u64) -> String {
     if value < 10.0 { format!("{value:.1} {unit}") } else { format!("{value:.0} {unit}") }
 }
 
+/// Whether `text` is safe on a terminal: it has no control characters but tabs and line feeds, and none that
+/// reorder text.
+pub fn is_printable(text: &str) -> bool {
+    text.chars().all(|c| matches!(c, '\t' | '\n') || !needs_escape(c))
+}
+
 #[cfg(test)]
 mod tests {
     use super::human_bytes;

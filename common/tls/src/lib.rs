@@ -37,6 +37,7 @@ mod rules;
 #[cfg(all(unix, feature = "generate"))]
 mod self_signed;
 mod suites;
+pub mod validity;
 mod verify;
 mod x509;
 

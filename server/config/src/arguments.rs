@@ -1,6 +1,6 @@
 //! Reads a member's command line into its settings. If a flag is repeated, the last value wins.
 
-use crate::{error::ConfigError, secrets::redacted_argument, settings::Settings, table};
+use crate::{error::ConfigError, secrets::redacted_argument, settings::Settings};
 use oxetcd_gotext::flags::{FlagError, Given, next_flag};
 
 /// Parses flags into `settings`, and returns the remaining arguments.
@@ -8,9 +8,13 @@ pub(super) fn parse<'a>(
     mut arguments: &'a [String],
     settings: &mut Settings,
 ) -> Result<&'a [String], ConfigError> {
-    let find = |name: &str| table::find(name).map(|flag| (flag, flag.is_boolean()));
+    let table = settings.table;
+    let find = |name: &str| table.find(name).map(|flag| (flag, flag.is_boolean()));
     let malformed = |error| match error {
         FlagError::Unknown(name) if name == "help" || name == "h" => ConfigError::Help,
+        FlagError::Unknown(name) if let Some(feature) = table.missing_feature(&name) => {
+            ConfigError::NotBuilt { setting: format!("--{name}"), feature }
+        }
         error => ConfigError::Flag(error),
     };
     while let Some(Given { flag, value, .. }) =
@@ -21,8 +25,8 @@ pub(super) fn parse<'a>(
         // If the value was forgotten, this is the next flag.
         let value = redacted_argument(&value);
         return Err(match flag.is_boolean() {
-            true => ConfigError::InvalidBool { flag: flag.name, value, source: error.into() },
-            false => ConfigError::InvalidValue { flag: flag.name, value, source: error.into() },
+            true => ConfigError::InvalidBool { flag, value, source: error.into() },
+            false => ConfigError::InvalidValue { flag, value, source: error.into() },
         });
     }
     Ok(arguments)

@@ -6,6 +6,7 @@ use crate::{
     flag::Effect,
     gates::FeatureGates,
     settings::Settings,
+    table::all,
     url::{Url, join},
 };
 use oxetcd_logging::{Level, Notice};
@@ -22,28 +23,30 @@ pub(super) fn check(
     check_bootstrap(settings, from_file)?;
     check_times(settings)?;
     warn_of_empty_names(settings, notices);
-    warn_of_default_token(settings, notices);
     // On the command line, explicit listen URLs disable the default advertise URLs.
-    let given = |name: &str| settings.is_given(name);
-    if !from_file && given("listen-client-urls") && !given("advertise-client-urls") {
+    if !from_file
+        && settings.is_given(&all::LISTEN_CLIENT_URLS)
+        && !settings.is_given(&all::ADVERTISE_CLIENT_URLS)
+    {
         return Err(ConfigError::MissingAdvertiseClientUrls);
     }
-    match settings.text("auto-compaction-mode") {
+    match settings.get(&all::AUTO_COMPACTION_MODE).as_str() {
         "periodic" | "revision" => {}
         // etcd 3.5 treats an empty mode as no compaction.
-        "" if matches!(settings.text("auto-compaction-retention"), "" | "0") => {}
+        "" if matches!(settings.get(&all::AUTO_COMPACTION_RETENTION).as_str(), "" | "0") => {}
         "" => return Err(ConfigError::MissingCompactionMode),
         other => return Err(ConfigError::UnknownCompactionMode(other.to_owned())),
     }
-    check_gates(settings.gates("feature-gates"), notices)?;
-    let check_time = settings.duration("compact-hash-check-time");
+    let gates = settings.get(&all::FEATURE_GATES);
+    check_gates(&gates, notices)?;
+    let check_time = settings.get(&all::COMPACT_HASH_CHECK_TIME);
     if check_time.0 <= 0 {
         return Err(ConfigError::NotPositive {
             flag: "compact-hash-check-time",
             value: check_time.to_string(),
         });
     }
-    if settings.text("name") == "default" {
+    if settings.get(&all::NAME) == "default" {
         notices.push(
             Notice::new(
                 Level::Warn,
@@ -59,30 +62,22 @@ pub(super) fn check(
 /// Early releases of etcd 3.5 treat an empty value as no restriction, so scripts that worked there now lock
 /// clients out.
 fn warn_of_empty_names(settings: &Settings, notices: &mut Vec<Notice>) {
-    for name in ["client-cert-allowed-hostname", "peer-cert-allowed-hostname", "peer-cert-allowed-cn"] {
-        if settings.list(name) == [""] {
+    for setting in
+        [all::CLIENT_CERT_ALLOWED_HOSTNAME, all::PEER_CERT_ALLOWED_HOSTNAME, all::PEER_CERT_ALLOWED_CN]
+    {
+        if settings.get(&setting) == [""] {
+            let name = setting.flag.name;
             let message = format!("an empty --{name} matches no name; remove it to allow all names");
             notices.push(Notice::new(Level::Warn, message));
         }
     }
 }
 
-/// Without autopilot the cluster's id also depends on the members' URLs, which keeps most clusters apart.
-fn warn_of_default_token(settings: &Settings, notices: &mut Vec<Notice>) {
-    let has_autopilot = settings.bool("autopilot") && settings.text("datastore-endpoint").is_empty();
-    if has_autopilot && matches!(settings.text("initial-cluster-token"), "" | "etcd-cluster") {
-        let message = "with the default --initial-cluster-token, autopilot adds no member that the cluster does not \
-                       list yet: give all members one token that no other cluster has. In a running cluster, first set \
-                       --initial-cluster-state=existing, and restart one member at a time";
-        notices.push(Notice::new(Level::Warn, message));
-    }
-}
-
 fn check_urls(settings: &Settings, notices: &mut Vec<Notice>) -> Result<(), ConfigError> {
-    for name in ["listen-peer-urls", "listen-client-urls", "listen-client-http-urls"] {
-        settings.urls(name).iter().try_for_each(check_bind)?;
+    for setting in [all::LISTEN_PEER_URLS, all::LISTEN_CLIENT_URLS, all::LISTEN_CLIENT_HTTP_URLS] {
+        settings.get(&setting).iter().try_for_each(check_bind)?;
     }
-    if settings.urls("listen-client-http-urls").is_empty() {
+    if settings.get(&all::LISTEN_CLIENT_HTTP_URLS).is_empty() {
         notices.push(
             Notice::new(
                 Level::Warn,
@@ -91,14 +86,14 @@ fn check_urls(settings: &Settings, notices: &mut Vec<Notice>) -> Result<(), Conf
             .routine(),
         );
     }
-    settings.urls("listen-metrics-urls").iter().try_for_each(check_bind)?;
-    let peer = settings.urls("initial-advertise-peer-urls");
+    settings.get(&all::LISTEN_METRICS_URLS).iter().try_for_each(check_bind)?;
+    let peer = settings.get(&all::INITIAL_ADVERTISE_PEER_URLS);
     if let Some(url) = peer.iter().find(|url| lacks_host(url)) {
-        return Err(ConfigError::PeerUrlWithoutHost { urls: join(peer), url: url.to_string() });
+        return Err(ConfigError::PeerUrlWithoutHost { urls: join(&peer), url: url.to_string() });
     }
-    let client = settings.urls("advertise-client-urls");
+    let client = settings.get(&all::ADVERTISE_CLIENT_URLS);
     if let Some(url) = client.iter().find(|url| lacks_host(url)) {
-        return Err(ConfigError::ClientUrlWithoutHost { urls: join(client), url: url.to_string() });
+        return Err(ConfigError::ClientUrlWithoutHost { urls: join(&client), url: url.to_string() });
     }
     Ok(())
 }
@@ -116,20 +111,20 @@ fn lacks_host(url: &Url) -> bool {
 }
 
 fn check_bootstrap(settings: &Settings, from_file: bool) -> Result<(), ConfigError> {
-    let endpoints = settings.list("discovery-endpoints");
-    let srv = settings.text("discovery-srv");
+    let endpoints = settings.get(&all::DISCOVERY_ENDPOINTS);
+    let srv = settings.get(&all::DISCOVERY_SRV);
     let discovers =
-        !endpoints.is_empty() || !srv.is_empty() || !settings.text("discovery-srv-name").is_empty();
+        !endpoints.is_empty() || !srv.is_empty() || !settings.get(&all::DISCOVERY_SRV_NAME).is_empty();
     // Any discovery setting disables the default `--initial-cluster`.
     let is_default = match from_file {
-        true => settings.text("initial-cluster") == LOCAL_CLUSTER,
-        false => !settings.is_given("initial-cluster"),
+        true => settings.get(&all::INITIAL_CLUSTER) == LOCAL_CLUSTER,
+        false => !settings.is_given(&all::INITIAL_CLUSTER),
     };
-    let initial = !(settings.text("initial-cluster").is_empty() || is_default && discovers);
+    let initial = !(settings.get(&all::INITIAL_CLUSTER).is_empty() || is_default && discovers);
     if [initial, !srv.is_empty(), !endpoints.is_empty()].into_iter().filter(|set| *set).count() > 1 {
         return Err(ConfigError::MultipleBootstrapMethods);
     }
-    if settings.text("discovery-token").is_empty() != endpoints.is_empty() {
+    if settings.get(&all::DISCOVERY_TOKEN).is_empty() != endpoints.is_empty() {
         return Err(ConfigError::IncompleteDiscovery);
     }
     if endpoints.iter().any(|endpoint| endpoint.trim().is_empty()) {
@@ -139,8 +134,8 @@ fn check_bootstrap(settings: &Settings, from_file: bool) -> Result<(), ConfigErr
 }
 
 fn check_times(settings: &Settings) -> Result<(), ConfigError> {
-    let heartbeat = settings.uint("heartbeat-interval");
-    let election = settings.uint("election-timeout");
+    let heartbeat = settings.get(&all::HEARTBEAT_INTERVAL);
+    let election = settings.get(&all::ELECTION_TIMEOUT);
     for (flag, value_ms) in [("heartbeat-interval", heartbeat), ("election-timeout", election)] {
         if value_ms == 0 {
             return Err(ConfigError::NotPositive { flag, value: "0ms".to_owned() });

@@ -4,6 +4,7 @@ use crate::{
     cluster_error::ClusterError,
     peer_urls::{DnsRetry, compare_peer_urls},
     settings::Settings,
+    table::all,
     url::{Url, join},
 };
 use oxetcd_tls::TlsOptions;
@@ -101,32 +102,30 @@ impl fmt::Debug for DiscoveryService {
 
 impl Discovery {
     fn of(settings: &Settings) -> Self {
-        let text = |name: &str| settings.text(name).to_owned();
-        let wait = |name: &str| settings.duration(name).wait();
         let service = || DiscoveryService {
-            endpoints: settings.list("discovery-endpoints").to_vec(),
-            token: text("discovery-token"),
-            request_timeout: wait("discovery-request-timeout"),
-            dial_timeout: wait("discovery-dial-timeout"),
-            keep_alive_time: wait("discovery-keepalive-time"),
-            keep_alive_timeout: wait("discovery-keepalive-timeout"),
-            user: text("discovery-user"),
-            password: text("discovery-password"),
+            endpoints: settings.get(&all::DISCOVERY_ENDPOINTS),
+            token: settings.get(&all::DISCOVERY_TOKEN),
+            request_timeout: settings.get(&all::DISCOVERY_REQUEST_TIMEOUT).wait(),
+            dial_timeout: settings.get(&all::DISCOVERY_DIAL_TIMEOUT).wait(),
+            keep_alive_time: settings.get(&all::DISCOVERY_KEEPALIVE_TIME).wait(),
+            keep_alive_timeout: settings.get(&all::DISCOVERY_KEEPALIVE_TIMEOUT).wait(),
+            user: settings.get(&all::DISCOVERY_USER),
+            password: settings.get(&all::DISCOVERY_PASSWORD),
             tls: TlsOptions {
-                cert_file: settings.path("discovery-cert"),
-                key_file: settings.path("discovery-key"),
-                trusted_ca_file: settings.path("discovery-cacert"),
-                insecure_skip_verify: settings.bool("discovery-insecure-skip-tls-verify"),
+                cert_file: settings.path(&all::DISCOVERY_CERT),
+                key_file: settings.path(&all::DISCOVERY_KEY),
+                trusted_ca_file: settings.path(&all::DISCOVERY_CACERT),
+                insecure_skip_verify: settings.get(&all::DISCOVERY_INSECURE_SKIP_TLS_VERIFY),
                 ..TlsOptions::default()
             },
             // In etcd, skipping verification implies TLS.
-            insecure_transport: settings.bool("discovery-insecure-transport")
-                && !settings.bool("discovery-insecure-skip-tls-verify"),
+            insecure_transport: settings.get(&all::DISCOVERY_INSECURE_TRANSPORT)
+                && !settings.get(&all::DISCOVERY_INSECURE_SKIP_TLS_VERIFY),
         };
         Discovery {
-            service: (!settings.list("discovery-endpoints").is_empty()).then(service),
-            srv: text("discovery-srv"),
-            srv_name: text("discovery-srv-name"),
+            service: (!settings.get(&all::DISCOVERY_ENDPOINTS).is_empty()).then(service),
+            srv: settings.get(&all::DISCOVERY_SRV),
+            srv_name: settings.get(&all::DISCOVERY_SRV_NAME),
         }
     }
 
@@ -146,20 +145,26 @@ pub(super) const LOCAL_CLUSTER: &str = "default=http://localhost:2380";
 
 impl ClusterConfig {
     pub(super) fn of(settings: &Settings) -> Self {
-        let text = |name: &str| settings.text(name).to_owned();
-        let existing = settings.text("initial-cluster-state") == "existing";
+        let existing = settings.get(&all::INITIAL_CLUSTER_STATE) == "existing";
         ClusterConfig {
-            advertise_peer: settings.urls("initial-advertise-peer-urls").to_vec(),
-            advertise_client: settings.urls("advertise-client-urls").to_vec(),
-            initial: text("initial-cluster"),
-            token: text("initial-cluster-token"),
+            advertise_peer: settings.get(&all::INITIAL_ADVERTISE_PEER_URLS),
+            advertise_client: settings.get(&all::ADVERTISE_CLIENT_URLS),
+            initial: settings.get(&all::INITIAL_CLUSTER),
+            token: settings.get(&all::INITIAL_CLUSTER_TOKEN),
             state: if existing { ClusterState::Existing } else { ClusterState::New },
-            strict_reconfig_check: settings.bool("strict-reconfig-check"),
-            raise_version: settings.bool("raise-cluster-version"),
-            max_learners: usize::try_from(settings.int("max-learners")).unwrap_or(0),
-            downgrade_check_time: settings.duration("downgrade-check-time").wait(),
+            strict_reconfig_check: settings.get(&all::STRICT_RECONFIG_CHECK),
+            raise_version: settings.get(&all::RAISE_CLUSTER_VERSION),
+            max_learners: usize::try_from(settings.get(&all::MAX_LEARNERS)).unwrap_or(0),
+            downgrade_check_time: settings.get(&all::DOWNGRADE_CHECK_TIME).wait(),
             discovery: Discovery::of(settings),
         }
+    }
+
+    /// The advertised peer URLs, sorted as in a member list.
+    pub fn sorted_peer_urls(&self) -> Vec<String> {
+        let mut urls: Vec<String> = self.advertise_peer.iter().map(ToString::to_string).collect();
+        urls.sort();
+        urls
     }
 
     /// Parses `--initial-cluster` into names and peer URLs, sorted by name.

@@ -1,29 +1,30 @@
 //! The defaults of the container images, and the check that a default data directory does not hide existing
 //! data.
 
-use crate::{Config, error::ConfigError, member::holds_wal, settings::Settings, table};
+use crate::{Config, error::ConfigError, flag::Flag, member::holds_wal, settings::Settings, table::all};
+use oxetcd_fs::DataDir;
 use oxetcd_logging::{Level, Notice};
 use std::path::{Path, PathBuf};
 
 /// What `--container-defaults` sets. An image cannot give these as flags or as `ETCD_` variables, because a
 /// user's variable conflicts with the flag, and a user's flag with the variable.
-const CONTAINER: [(&str, &str); 3] = [
-    ("data-dir", "/var/lib/etcd"),
-    ("listen-client-urls", "http://0.0.0.0:2379"),
-    ("advertise-client-urls", "http://localhost:2379"),
+const CONTAINER: [(Flag, &str); 3] = [
+    (all::DATA_DIR.flag, "/var/lib/etcd"),
+    (all::LISTEN_CLIENT_URLS.flag, "http://0.0.0.0:2379"),
+    (all::ADVERTISE_CLIENT_URLS.flag, "http://localhost:2379"),
 ];
 
 /// The settings that ask for TLS on the client port.
-const CLIENT_TLS: [&str; 9] = [
-    "cert-file",
-    "key-file",
-    "client-cert-auth",
-    "client-cert-file",
-    "client-key-file",
-    "client-crl-file",
-    "client-cert-allowed-hostname",
-    "trusted-ca-file",
-    "auto-tls",
+const CLIENT_TLS: [Flag; 9] = [
+    all::CERT_FILE.flag,
+    all::KEY_FILE.flag,
+    all::CLIENT_CERT_AUTH.flag,
+    all::CLIENT_CERT_FILE.flag,
+    all::CLIENT_KEY_FILE.flag,
+    all::CLIENT_CRL_FILE.flag,
+    all::CLIENT_CERT_ALLOWED_HOSTNAME.flag,
+    all::TRUSTED_CA_FILE.flag,
+    all::AUTO_TLS.flag,
 ];
 
 /// The default directory of a member without a name. Many installations keep a named member there too.
@@ -32,17 +33,16 @@ const UNNAMED_DIR: &str = "default.etcd";
 /// Applies `--container-defaults` to the settings that no flag or variable has set. Refuses to open the
 /// default listener, which is plain HTTP on all addresses, for an operator who expects TLS.
 pub(super) fn apply_container(settings: &mut Settings) -> Result<(), ConfigError> {
-    if !settings.bool("container-defaults") {
+    if !settings.get(&all::CONTAINER_DEFAULTS) {
         return Ok(());
     }
-    if !settings.is_given("listen-client-urls")
-        && let Some(flag) = settings.changed().find(|flag| CLIENT_TLS.contains(&flag.name))
+    if !settings.is_given(&all::LISTEN_CLIENT_URLS)
+        && let Some(flag) = CLIENT_TLS.iter().find(|flag| settings.is_changed(flag))
     {
         return Err(ConfigError::ContainerTlsWithoutUrl(flag.name));
     }
-    for (name, value) in CONTAINER {
-        if !settings.is_given(name) {
-            let flag = table::find(name).expect("these flags are in the table");
+    for (flag, value) in &CONTAINER {
+        if settings.given(flag).is_none() {
             settings.set(flag, value).expect("defaults are values of their kind");
         }
     }
@@ -67,13 +67,15 @@ pub(super) fn check_data_dir(
     }
     let base = if is_chosen { member.data_dir.as_path() } else { Path::new(".") };
     let places = [base.to_owned(), base.join("default"), base.join(format!("{}.etcd", member.name))];
-    let has_other_data = |dir: &PathBuf| *dir != member.data_dir && holds_wal(&dir.join("member/wal"));
+    let has_other_data = |dir: &PathBuf| *dir != member.data_dir && holds_wal(&DataDir::at(dir).wal(None));
     let named = places.into_iter().find(has_other_data);
-    let unnamed = Some(base.join(UNNAMED_DIR)).filter(has_other_data);
-    if !is_chosen {
+    let mut unnamed = None;
+    if is_chosen {
+        unnamed = Some(base.join(UNNAMED_DIR)).filter(has_other_data);
+    } else {
         config.empty_default_dir = Some(config.member.data_dir.clone());
     }
-    let Some(found) = named.or(unnamed.filter(|_| is_chosen)) else { return Ok(()) };
+    let Some(found) = named.or(unnamed) else { return Ok(()) };
     let found = found.canonicalize().unwrap_or(found);
     if !is_chosen {
         return Err(ConfigError::EmptyBesideData { default: config.member.data_dir.clone(), found });
@@ -97,7 +99,7 @@ impl Config {
         }
         let entries = Path::new(".").read_dir().into_iter().flatten().flatten().map(|entry| entry.path());
         let mut others = entries
-            .filter(|dir| dir.extension() == Some("etcd".as_ref()) && holds_wal(&dir.join("member/wal")));
+            .filter(|dir| dir.extension() == Some("etcd".as_ref()) && holds_wal(&DataDir::at(dir).wal(None)));
         let Some(found) = others.find(|dir| lists_member(dir)) else { return Ok(()) };
         let found = found.canonicalize().unwrap_or(found);
         Err(ConfigError::EmptyBesideData { default: self.member.data_dir.clone(), found })

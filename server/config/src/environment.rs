@@ -1,6 +1,6 @@
 //! Settings in the environment: `ETCD_MAX_TXN_OPS` for `--max-txn-ops`.
 
-use crate::{error::ConfigError, secrets, security::RootPasswordVariable, settings::Settings, table};
+use crate::{error::ConfigError, secrets, security::RootPasswordVariable, settings::Settings};
 use oxetcd_logging::{Level, Notice};
 
 const PREFIX: &str = "ETCD_";
@@ -20,9 +20,9 @@ pub(super) fn apply(
         let notice = Notice::new(Level::Warn, "cannot set special environment variable");
         notices.push(notice.with("key", "ETCD_VERSION").with("value", value));
     }
-    let mut flags: Vec<_> = table::accepted().filter(|flag| flag.name != "version").collect();
+    let mut flags: Vec<_> = on_command_line.table.accepted().filter(|flag| flag.name != "version").collect();
     flags.sort_unstable_by_key(|flag| flag.name);
-    for flag in flags.into_iter().filter(|flag| !on_command_line.is_given(flag.name)) {
+    for flag in flags.into_iter().filter(|flag| on_command_line.given(flag).is_none()) {
         let key = flag.env();
         let Some(value) = value_of(&key).filter(|value| !value.is_empty()) else { continue };
         match settings.set(flag, value) {
@@ -37,7 +37,7 @@ pub(super) fn apply(
             Err(error) => {
                 let variable = key.clone();
                 let value = secrets::redacted(flag.name, value).into_owned();
-                result = Err(ConfigError::InvalidVariable { variable, value, source: error.into() });
+                result = Err(ConfigError::InvalidVariable { variable, flag, value, source: error.into() });
             }
         }
         used.push(key);
@@ -53,11 +53,21 @@ fn check_unused(
     on_command_line: &Settings,
     notices: &mut Vec<Notice>,
 ) -> Result<(), ConfigError> {
-    let given: Vec<String> =
-        table::accepted().filter(|flag| on_command_line.is_given(flag.name)).map(|flag| flag.env()).collect();
+    let given: Vec<String> = on_command_line
+        .table
+        .accepted()
+        .filter(|flag| on_command_line.given(flag).is_some())
+        .map(|flag| flag.env())
+        .collect();
     for (key, value) in variables.iter().filter(|(key, _)| key.starts_with(PREFIX) && !used.contains(key)) {
         if given.contains(key) {
             return Err(ConfigError::ShadowedVariable(key.clone()));
+        }
+        let name = key.trim_prefix(PREFIX).replace('_', "-");
+        if !value.is_empty()
+            && let Some(feature) = on_command_line.table.missing_feature(&name)
+        {
+            return Err(ConfigError::NotBuilt { setting: key.clone(), feature });
         }
         if key != "ETCD_VERSION" && key != RootPasswordVariable::NAME {
             let notice = Notice::new(Level::Warn, "unrecognized environment variable");

@@ -1,6 +1,6 @@
 //! Errors of loading a configuration.
 
-use crate::{cluster_error::ClusterError, file_error::FileError, flag::Flag, table, value::ValueError};
+use crate::{cluster_error::ClusterError, file_error::FileError, flag::Flag, value::ValueError};
 use oxetcd_gotext::{duration::DurationError, flags::FlagError, hint::DURATION, os::error_text};
 use std::{io, path::PathBuf};
 
@@ -26,21 +26,21 @@ pub enum ConfigError {
     /// The command line has `--version`.
     #[error("--version does not start a member")]
     Version,
-    /// An archive flag is set without `--archive-url`.
-    #[error("--{0} is set, but nothing is archived without --archive-url")]
-    ArchiveWithoutUrl(&'static str),
-    /// A duration of the archive is too short or negative.
-    #[error("--{0} must be at least 1ms; write it with a unit, as in 5s or 168h")]
-    ArchiveDuration(&'static str),
+    /// A flag, variable or key belongs to an extra that this build lacks.
+    #[error("{setting} needs a build with the cargo feature \"{feature}\"")]
+    NotBuilt { setting: String, feature: &'static str },
+    /// The settings of an extra are invalid.
+    #[error(transparent)]
+    Extra(Box<dyn std::error::Error + Send + Sync>),
     /// A flag is malformed or unknown, or lacks its value.
     #[error(transparent)]
     Flag(FlagError),
     /// A boolean flag's value does not parse.
-    #[error("invalid boolean value {value:?} for -{flag}: {source}{}", expected(table::find(.flag)))]
-    InvalidBool { flag: &'static str, value: String, source: Box<ValueError> },
+    #[error("invalid boolean value {value:?} for -{}: {source}{}", .flag.name, expected(.flag))]
+    InvalidBool { flag: &'static Flag, value: String, source: Box<ValueError> },
     /// Any other flag's value does not parse.
-    #[error("invalid value {value:?} for flag -{flag}: {source}{}", expected(table::find(.flag)))]
-    InvalidValue { flag: &'static str, value: String, source: Box<ValueError> },
+    #[error("invalid value {value:?} for flag -{}: {source}{}", .flag.name, expected(.flag))]
+    InvalidValue { flag: &'static Flag, value: String, source: Box<ValueError> },
     /// A positional argument follows the flags.
     #[error("{0:?} is not a valid flag")]
     UnexpectedArgument(String),
@@ -48,9 +48,9 @@ pub enum ConfigError {
     /// An environment variable's value does not parse.
     #[error(
         "invalid value {value:?} for {variable}: {source}{}",
-        expected(table::accepted().find(|flag| flag.env() == *.variable))
+        expected(.flag)
     )]
-    InvalidVariable { variable: String, value: String, source: Box<ValueError> },
+    InvalidVariable { variable: String, flag: &'static Flag, value: String, source: Box<ValueError> },
     /// This environment variable and its flag are both set.
     #[error("{SHADOWED} environment-variable={0}")]
     ShadowedVariable(String),
@@ -117,9 +117,6 @@ pub enum ConfigError {
     /// A discovery endpoint is empty.
     #[error("--discovery-endpoints must not contain empty endpoints")]
     EmptyDiscoveryEndpoint,
-    /// A flag of raft or of the local storage engine is set together with an external database.
-    #[error("--{flag} cannot be used with --datastore-endpoint: {reason}")]
-    ConflictsWithDatastore { flag: &'static str, reason: &'static str },
     /// `--initial-cluster` is invalid.
     #[error("{0}")]
     Cluster(#[from] ClusterError),
@@ -226,17 +223,6 @@ pub enum ConfigError {
     /// The collector's address is a gRPC target of an unsupported kind.
     #[error("--distributed-tracing-address must be HOST:PORT, dns:///HOST:PORT or unix:///PATH")]
     TracingTarget,
-    /// A flag of autopilot is set without `--autopilot`.
-    #[error("--{0} has no effect without --autopilot")]
-    NeedsAutopilot(&'static str),
-    /// `--autopilot` is set beside a discovery service.
-    #[error(
-        "--autopilot finds the other members by --initial-cluster or --discovery-srv, not by --discovery-endpoints"
-    )]
-    AutopilotWithDiscovery,
-    /// `--autopilot-remove-after` is too short or negative.
-    #[error("--autopilot-remove-after must be 0 or at least 1s; write it with a unit, as in 10m")]
-    AutopilotRemoveAfter,
     /// `--auto-defrag-free-percent` is 100 or more, which no database can reach.
     #[error("--auto-defrag-free-percent must be from 0 to 99, not {0}")]
     AutoDefragPercent(u64),
@@ -258,6 +244,6 @@ pub enum ConfigError {
 }
 
 /// The end of the message about an invalid value of `flag`.
-pub(super) fn expected(flag: Option<&Flag>) -> String {
-    flag.map(|flag| format!("; expected {}. {}", flag.kind.form(), flag.help)).unwrap_or_default()
+fn expected(flag: &Flag) -> String {
+    format!("; expected {}. {}", flag.kind.form(), flag.help)
 }

@@ -3,6 +3,7 @@
 use crate::{
     error::{ConfigError, SHADOWED},
     help, hints,
+    table::Table,
 };
 use oxetcd_logging::{Level, Notice};
 use std::{
@@ -13,17 +14,17 @@ use std::{
 impl ConfigError {
     /// What `etcd` prints for `--help`, `--version` and a malformed command line; `None` for errors that it
     /// logs.
-    pub fn usage_exit(&self) -> Option<Exit> {
+    pub fn usage_exit(&self, table: Table) -> Option<Exit> {
         match self {
             ConfigError::Help => {
-                Some(Exit { code: 0, stdout: help::flags(), stderr: help::usage(), ..Exit::default() })
+                Some(Exit { code: 0, stdout: help::flags(table), stderr: help::usage(), ..Exit::default() })
             }
             ConfigError::Version => Some(Exit { code: 0, stdout: help::version(None), ..Exit::default() }),
             ConfigError::Flag(_)
             | ConfigError::InvalidBool { .. }
             | ConfigError::InvalidValue { .. }
             | ConfigError::V2StageNotYet => {
-                let advice = hints::line(self).unwrap_or_else(help::usage);
+                let advice = hints::line(self, table).unwrap_or_else(help::usage);
                 Some(Exit { code: 2, stderr: format!("{self}\n{advice}"), ..Exit::default() })
             }
             _ => None,
@@ -71,8 +72,8 @@ impl Exit {
     }
 
     /// How `etcd` reports `error`. If it is logged, the `notices` collected so far come first.
-    pub(super) fn of(error: &ConfigError, notices: &[Notice], args: &[String]) -> Self {
-        if let Some(exit) = error.usage_exit() {
+    pub(super) fn of(error: &ConfigError, notices: &[Notice], args: &[String], table: Table) -> Self {
+        if let Some(exit) = error.usage_exit(table) {
             return exit;
         }
         let last = match error {
@@ -86,7 +87,7 @@ impl Exit {
             code: 1,
             stdout: String::new(),
             log: [notices, &last].concat(),
-            stderr: hints::line(error).unwrap_or_default(),
+            stderr: hints::line(error, table).unwrap_or_default(),
         }
     }
 

@@ -8,12 +8,13 @@
 use crate::{
     error::ConfigError,
     file_error::{FileError, Problem, hint, location},
+    file_keys::{Meaning, key_meaning, unknown_key},
     file_value::{convert, is_zero, kind_name, mismatch, url_structs},
     flag::{Flag, Kind},
     legacy::{self, Source},
     port::Port,
     settings::Settings,
-    table::{self, FIELDS, Role},
+    table::{Role, Table},
     yaml::{self, Budget, Entry, Located, Yaml, YamlNode},
 };
 use oxetcd_logging::{Level, Notice};
@@ -26,30 +27,37 @@ pub const UNKNOWN_KEY: &str = "a key in the configuration file is unknown and ha
 const MAX_WARNINGS: usize = 200;
 
 /// Loads all settings from the file at `path`. Missing keys get their defaults.
-pub(super) fn load(path: &Path, notices: &mut Vec<Notice>) -> Result<Settings, ConfigError> {
+pub(super) fn load(table: Table, path: &Path, notices: &mut Vec<Notice>) -> Result<Settings, ConfigError> {
     let text = oxetcd_gotext::input::Limit::Settings
         .read_file(path)
         .map_err(|source| ConfigError::ReadFile { path: path.to_owned(), source })?;
-    parse(&text, &path.display().to_string(), notices)
+    parse(table, &text, &path.display().to_string(), notices)
 }
 
 /// Parses all settings from a file's content; `name` is for messages.
-pub(super) fn parse(text: &[u8], name: &str, notices: &mut Vec<Notice>) -> Result<Settings, ConfigError> {
+pub(super) fn parse(
+    table: Table,
+    text: &[u8],
+    name: &str,
+    notices: &mut Vec<Notice>,
+) -> Result<Settings, ConfigError> {
     let text =
         oxetcd_gotext::text::decode(text).map_err(|error| FileError::new(name, "", None, error.into()))?;
     let mut reader = Reader {
         name,
         text: &text,
         budget: Budget::for_text(&text),
-        settings: Settings::defaults(),
+        settings: Settings::defaults(table),
         seen: HashSet::new(),
         aliases: Vec::new(),
         warnings: Vec::new(),
+        not_built: None,
     };
     let read = reader.read().map_err(|Located { line, error }| FileError::new(name, &text, line, error));
     reader.warnings.sort_by_key(|(line, _)| *line);
     notices.extend(reader.warnings.into_iter().map(|(_, notice)| notice));
     read?;
+    reader.not_built.map_or(Ok(()), Err)?;
     for port in Port::ALL {
         if let Some(line) = yaml::line_of_cert_auth(&text, port) {
             let place = format!("client-cert-auth at {}", location(name, Some(line)));
@@ -71,6 +79,8 @@ struct Reader<'a> {
     aliases: Vec<Alias>,
     /// Warnings with their line numbers.
     warnings: Vec<(u64, Notice)>,
+    /// The error about the first key that needs an extra which this build lacks.
+    not_built: Option<ConfigError>,
 }
 
 struct Alias {
@@ -135,7 +145,14 @@ impl Reader<'_> {
     }
 
     fn entry(&mut self, key: String, entry: &Entry) -> Outcome {
-        let Some(meaning) = key_meaning(&key) else {
+        if let Some(feature) = self.settings.table.missing_feature(&key) {
+            if !is_zero(&entry.node) {
+                let setting = format!("{}: {key}", location(self.name, Some(entry.line)));
+                self.not_built.get_or_insert(ConfigError::NotBuilt { setting, feature });
+            }
+            return Ok(());
+        }
+        let Some(meaning) = key_meaning(self.settings.table, &key) else {
             self.unknown(&key, entry);
             return Ok(());
         };
@@ -173,7 +190,8 @@ impl Reader<'_> {
             false => UNKNOWN_KEY,
         };
         let place = location(self.name, Some(entry.line));
-        let problem = format!("{place}: {}{}", unknown_key(key), hint(self.text, entry.line));
+        let problem =
+            format!("{place}: {}{}", unknown_key(self.settings.table, key), hint(self.text, entry.line));
         self.warn(entry.line, Notice::new(Level::Warn, message).with("problem", problem));
     }
 
@@ -193,9 +211,13 @@ impl Reader<'_> {
     }
 
     fn alias(&mut self, Alias { key, entry, other, yields }: Alias) -> Outcome {
-        let (flag, _) =
-            table::keyed().find(|(_, known)| *known == other).expect("an alias names a known key");
-        let is_given = self.settings.is_given(flag.name);
+        let (flag, _) = self
+            .settings
+            .table
+            .keyed()
+            .find(|(_, known)| *known == other)
+            .expect("an alias names a known key");
+        let is_given = self.settings.given(flag).is_some();
         let value = match flag.kind {
             _ if is_given && yields => Ok(None),
             // etcd would then have no such URL at all, not the default.
@@ -216,54 +238,4 @@ impl Reader<'_> {
         self.warn(entry.line, legacy::deprecated(&key, other));
         Ok(())
     }
-}
-
-// Maps keys of the configuration file to settings, and suggests a correction for an unknown key.
-
-/// The flag, field or section that a key of the file refers to.
-pub(super) enum Meaning {
-    Flag(&'static Flag),
-    Field(Role),
-    Section,
-}
-
-/// The meaning of a key, given with its sections as `a.b`. Case is ignored as Go's JSON decoder ignores it.
-fn key_meaning(key: &str) -> Option<Meaning> {
-    // The long s and the Kelvin sign are the only other characters that fold to ASCII letters.
-    let key = key.replace('\u{17f}', "s").replace('\u{212a}', "k");
-    let flags = table::keyed().map(|(flag, known)| (known, Meaning::Flag(flag)));
-    let mut all = flags.chain(FIELDS.iter().map(|(known, role)| (*known, Meaning::Field(*role))));
-    all.find_map(|(known, meaning)| {
-        let (start, rest) = known.split_at_checked(key.len())?;
-        match rest {
-            _ if !start.eq_ignore_ascii_case(&key) => None,
-            "" => Some(meaning),
-            _ => rest.starts_with('.').then_some(Meaning::Section),
-        }
-    })
-}
-
-/// The message for an unknown key.
-fn unknown_key(key: &str) -> String {
-    match table::find(key).map(|flag| flag.file_key()) {
-        Some(None) => format!("unknown key {key:?}: it is available only as a command-line flag"),
-        Some(Some(place)) => format!("unknown key {key:?}: its key in a file is {place}"),
-        None => match suggestion(key) {
-            Some(known) => format!("unknown key {key:?}: did you mean {known}?"),
-            None => format!("unknown key {key:?}"),
-        },
-    }
-}
-
-/// The known key closest to `key`, or one with the same last segment in another section.
-fn suggestion(key: &str) -> Option<String> {
-    let last = |key: &str| key.rsplit('.').next().unwrap_or(key).replace('_', "-").to_ascii_lowercase();
-    let given = key.replace('_', "-").to_ascii_lowercase();
-    let keys = || table::keyed().map(|(_, known)| known);
-    let length = given.chars().count();
-    let near = keys().filter(|known| known.len().abs_diff(length) <= 2);
-    let near = near.map(|known| (strsim::levenshtein(&given, &known.to_ascii_lowercase()), known));
-    let near = near.filter(|(distance, _)| *distance <= 2 && *distance < given.len() / 3).min();
-    let elsewhere = || keys().find(|known| last(known) == last(key)).map(|known| (0, known));
-    near.or_else(elsewhere).map(|(_, known)| known.to_owned())
 }

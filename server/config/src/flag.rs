@@ -120,29 +120,33 @@ pub(super) fn deprecation_summary(message: &str) -> &str {
 }
 
 /// A working flag whose file key is its name.
-pub(super) const fn flag(name: &'static str, kind: Kind, default: &'static str, help: &'static str) -> Flag {
+pub const fn flag(name: &'static str, kind: Kind, default: &'static str, help: &'static str) -> Flag {
     let list_in_file = matches!(kind, Kind::List);
     Flag { name, kind, default, help, key: Key::Same, list_in_file, effect: Effect::Works }
 }
 
 impl Flag {
     /// Sets the file key.
-    pub(super) const fn at(self, key: &'static str) -> Self {
+    #[must_use]
+    pub const fn at(self, key: &'static str) -> Self {
         Flag { key: Key::At(key), ..self }
     }
 
     /// Excludes it from the file.
-    pub(super) const fn no_key(self) -> Self {
+    #[must_use]
+    pub const fn no_key(self) -> Self {
         Flag { key: Key::None, ..self }
     }
 
     /// Makes it a YAML list in the file.
-    pub(super) const fn listed(self) -> Self {
+    #[must_use]
+    pub const fn listed(self) -> Self {
         Flag { list_in_file: true, ..self }
     }
 
     /// Sets the effect.
-    pub(super) const fn with_effect(self, effect: Effect) -> Self {
+    #[must_use]
+    pub const fn with_effect(self, effect: Effect) -> Self {
         Flag { effect, ..self }
     }
 

@@ -3,7 +3,7 @@
 use crate::{
     flag::{Effect, Flag, Kind, deprecation_summary},
     gates::GATES,
-    table::GROUPS,
+    table::Table,
 };
 use std::fmt::Write;
 
@@ -60,9 +60,9 @@ pub(super) fn version(commit: Option<&str>) -> String {
 }
 
 /// All flags by group.
-pub(super) fn flags() -> String {
+pub(super) fn flags(table: Table) -> String {
     let mut out = String::new();
-    for group in GROUPS {
+    for group in table.groups() {
         let Some(title) = group.title else { continue };
         // Writing to a string does not fail.
         let _ = write!(out, "\n{title}:\n");

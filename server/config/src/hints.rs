@@ -3,7 +3,7 @@
 use crate::{
     error::ConfigError,
     flag::{Flag, Kind},
-    table,
+    table::Table,
 };
 use oxetcd_gotext::{flags::FlagError, hint};
 
@@ -12,7 +12,7 @@ const COMMANDS: [&str; 4] = ["check-config", "check-move", "gateway", "grpc-prox
 const OF_ETCDUTL: [&str; 6] = ["archive", "convert", "hashkv", "migrate", "migrate-v2", "recover"];
 
 /// The `Hint:` line for `error`. `None` if no person reads it, or the message says enough.
-pub(super) fn line(error: &ConfigError) -> Option<String> {
+pub(super) fn line(error: &ConfigError, table: Table) -> Option<String> {
     let text = match error {
         _ if !hint::is_enabled() => return None,
         ConfigError::Flag(FlagError::Unknown(name))
@@ -21,10 +21,10 @@ pub(super) fn line(error: &ConfigError) -> Option<String> {
             "give --listen-client-urls and --advertise-client-urls, such as http://127.0.0.1:2379".to_owned()
         }
         ConfigError::Flag(FlagError::Unknown(name)) => {
-            let working = table::flags().filter(|flag| flag.kind != Kind::Ignored);
+            let working = table.flags().filter(|flag| flag.kind != Kind::Ignored);
             hint::unknown_flag("etcd", name, working.map(|flag| flag.name))
         }
-        ConfigError::Flag(FlagError::MissingValue(flag)) => expected_value(table::find(flag)?),
+        ConfigError::Flag(FlagError::MissingValue(flag)) => expected_value(table.find(flag)?),
         ConfigError::UnexpectedArgument(word) => unexpected_argument(word),
         ConfigError::ShadowedVariable(variable) => format!("leave the flag out, or run `unset {variable}`"),
         ConfigError::MissingAdvertiseClientUrls => {

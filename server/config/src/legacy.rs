@@ -9,7 +9,8 @@ use crate::{
     listen::serves_v2,
     member::MemberConfig,
     settings::Settings,
-    table::{self, LEGACY, Successor},
+    table::all,
+    table::{DISCOVERY, ENABLE_V2V3, LEGACY, PROXY, Successor},
     value::Value,
 };
 use oxetcd_gotext::duration::GoDuration;
@@ -33,9 +34,9 @@ pub(super) fn migrate(
 ) -> Result<(), ConfigError> {
     for legacy in LEGACY {
         let old = &legacy.flag;
-        let Some(value) = settings.given(old.name).cloned() else { continue };
+        let Some(value) = settings.given(old).cloned() else { continue };
         let is_argument =
-            matches!(source, Source::Flags { on_command_line } if on_command_line.is_given(old.name));
+            matches!(source, Source::Flags { on_command_line } if on_command_line.given(old).is_some());
         let is_redundant = !is_argument && agrees(settings, legacy.successor, &value);
         let spelt = |flag: &Flag| match source {
             Source::File => flag.file_key().unwrap_or(flag.name).to_owned(),
@@ -45,21 +46,21 @@ pub(super) fn migrate(
         notices.push(match legacy.successor {
             _ if is_redundant => inert(&spelt(old), "its successor is set to the same value"),
             Successor::Flag(new) => {
-                rename(settings, old, find(new), value)?;
-                deprecated(&spelt(old), &spelt(find(new))).with("flag", format!("--{new}"))
+                rename(settings, old, new, value)?;
+                deprecated(&spelt(old), &spelt(new)).with("flag", format!("--{}", new.name))
             }
             Successor::Gate(gate) => {
                 set_gate(settings, old, gate, &value)?;
-                deprecated(&spelt(old), &format!("{gate}={value} in {}", spelt(find("feature-gates"))))
+                deprecated(&spelt(old), &format!("{gate}={value} in {}", spelt(&all::FEATURE_GATES.flag)))
                     .with("flag", format!("--feature-gates={gate}={value}"))
             }
-            Successor::None if needs_missing_feature(settings, old.name) => {
+            Successor::None if needs_missing_feature(settings, old, &value) => {
                 return Err(unsupported(old, value.to_string()));
             }
             Successor::None => inert(&spelt(old), old.help),
         });
     }
-    if settings.text("discovery-fallback") == "proxy" {
+    if settings.get(&all::DISCOVERY_FALLBACK) == "proxy" {
         notices.push(inert("--discovery-fallback=proxy", "there is no v2 proxy"));
     }
     Ok(())
@@ -79,16 +80,12 @@ fn unsupported(flag: &Flag, value: String) -> ConfigError {
     ConfigError::UnsupportedFlag { flag: flag.name, value, reason: flag.help }
 }
 
-fn find(name: &str) -> &'static Flag {
-    table::find(name).expect("only flags of the table are looked up")
-}
-
 /// Whether the successor is explicitly set to `value`.
 fn agrees(settings: &Settings, successor: Successor, value: &Value) -> bool {
     match successor {
         Successor::Flag(new) => settings.given(new) == Some(value),
         Successor::Gate(gate) => {
-            let gates = settings.gates("feature-gates");
+            let gates = settings.get(&all::FEATURE_GATES);
             gates.is_named(gate) && *value == Value::Bool(gates.enabled(gate))
         }
         Successor::None => false,
@@ -97,7 +94,7 @@ fn agrees(settings: &Settings, successor: Successor, value: &Value) -> bool {
 
 fn rename(settings: &mut Settings, old: &Flag, new: &'static Flag, value: Value) -> Result<(), ConfigError> {
     const ZERO: Value = Value::Duration(GoDuration(0));
-    match (settings.given(new.name), new.name) {
+    match (settings.given(new), new.name) {
         (_, UNARY_DURATION) if value == ZERO => {}
         (None, _) | (Some(&ZERO), UNARY_DURATION) => settings.put(new, value),
         (Some(_), UNARY_DURATION) => return Err(ConfigError::BothUnaryDurations),
@@ -112,30 +109,28 @@ fn set_gate(
     gate: &'static str,
     value: &Value,
 ) -> Result<(), ConfigError> {
-    let gates = settings.gates("feature-gates");
+    let gates = settings.get(&all::FEATURE_GATES);
     if gates.is_named(gate) {
         let old = old.name;
         let value = value.to_string();
         let on = gates.enabled(gate);
         return Err(ConfigError::FlagAndGate { old, value, gate, on });
     }
-    settings.set(find("feature-gates"), &format!("{gate}={value}")).expect("a known gate, and a boolean");
+    settings.set(&all::FEATURE_GATES.flag, &format!("{gate}={value}")).expect("a known gate, and a boolean");
     Ok(())
 }
 
-fn needs_missing_feature(settings: &Settings, name: &str) -> bool {
-    match name {
-        "proxy" => settings.text(name) != "off",
-        "experimental-enable-v2v3" => !settings.text(name).is_empty() && serves_v2(settings),
-        _ => false,
-    }
+fn needs_missing_feature(settings: &Settings, old: &Flag, value: &Value) -> bool {
+    let text = value.to_string();
+    old.name == PROXY.flag.name && text != "off"
+        || old.name == ENABLE_V2V3.flag.name && !text.is_empty() && serves_v2(settings)
 }
 
 /// etcd reads `--discovery` only to bootstrap, so old members keep the flag for years. A new member would
 /// silently form a cluster of its own.
 pub(super) fn check_v2_discovery(settings: &Settings, member: &MemberConfig) -> Result<(), ConfigError> {
-    match settings.given("discovery").map(Value::to_string) {
-        Some(url) if !url.is_empty() && !member.has_wal() => Err(unsupported(find("discovery"), url)),
+    match settings.given(&DISCOVERY.flag).map(Value::to_string) {
+        Some(url) if !url.is_empty() && !member.has_wal() => Err(unsupported(&DISCOVERY.flag, url)),
         _ => Ok(()),
     }
 }
@@ -143,8 +138,8 @@ pub(super) fn check_v2_discovery(settings: &Settings, member: &MemberConfig) -> 
 /// etcd 3.7 refuses the flag `--v2-deprecation=not-yet`, and so do we for a new member that does not ask for
 /// the v2 API.
 pub(super) fn check_v2_stage(on_command_line: &Settings, settings: &Settings) -> Result<(), ConfigError> {
-    let is_refused = on_command_line.text("v2-deprecation") == "not-yet"
-        && !settings.is_given("enable-v2")
+    let is_refused = on_command_line.get(&all::V2_DEPRECATION) == "not-yet"
+        && !settings.is_given(&all::ENABLE_V2)
         && !MemberConfig::of(settings).has_wal();
     if is_refused {
         return Err(ConfigError::V2StageNotYet);

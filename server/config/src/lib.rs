@@ -5,9 +5,9 @@
 //! assert_eq!(config.member.name, "a");
 //! ```
 //!
-//! Every flag is one row of a table (`GROUPS`) with its name, type, default, help text, file key and effect.
-//! The command line, the environment, the file and `--help` are all driven by that table, so they cannot
-//! disagree.
+//! Every flag is declared once, by `flags!`, with its name, type, default, help text, file key and effect. The
+//! command line, the environment, the file and `--help` are all driven by the `Table` of these declarations, so
+//! they cannot disagree. Extras add theirs through `ExtraSettings`.
 //!
 //! Values are first collected by name, and values that use the old names of etcd 3.5 and 3.6 are moved to the
 //! current names. They are then validated and converted to a `Config`: plain structs grouped by subject.
@@ -16,18 +16,19 @@
 //! setting both a flag and its variable is an error. Messages are etcd's wherever a script might match them.
 
 mod arguments;
+mod auto_defrag;
 mod cert_auth;
 mod checks;
 mod cluster;
 mod cluster_error;
-mod datastore;
 mod defaults;
 mod environment;
 mod error;
 mod exit;
-mod extensions;
+mod extras;
 mod file;
 mod file_error;
+mod file_keys;
 mod file_value;
 mod flag;
 mod gates;
@@ -49,6 +50,7 @@ mod reference;
 mod secrets;
 mod sections;
 mod security;
+mod setting;
 mod settings;
 mod storage;
 mod subcommand;
@@ -59,15 +61,15 @@ mod url;
 mod value;
 mod yaml;
 
+pub use auto_defrag::AutoDefragConfig;
 pub use cluster::{ClusterConfig, ClusterState, Discovery, DiscoveryService, bootstrap_members};
 pub use cluster_error::{ClusterError, UrlMismatch};
-pub use datastore::{DatastoreConfig, DatastoreEndpoint};
 pub use error::ConfigError;
 pub use exit::Exit;
-pub use extensions::{ArchiveConfig, AutoDefragConfig, AutopilotConfig};
+pub use extras::{Backups, Delegated, ExternalLog, ExtraSettings};
 pub use file::UNKNOWN_KEY;
 pub use file_error::FileError;
-pub use flag::{Effect, Flag, Key, Kind};
+pub use flag::{Effect, Flag, Key, Kind, flag};
 pub use gates::{FeatureGates, GATES, Gate, GateError, Stage};
 pub use limits::LimitsConfig;
 pub use listen::{Keepalive, ListenConfig, SocketOptions};
@@ -78,19 +80,20 @@ pub use paths::Locate;
 pub use peer_urls::{DnsRetry, compare_peer_urls};
 pub use raft::RaftConfig;
 pub use reference::{reference, sample};
-pub use secrets::{password_ranges, shown_arguments};
+pub use secrets::{password_ranges, redacted_url, shown_arguments};
 pub use sections::{Section, parse_sections};
 pub use security::{AuthConfig, RootPasswordVariable, SecurityConfig, TlsConfig, TlsOptions, TlsVersion};
+pub use setting::{FromValue, Setting, value_of};
+pub use settings::Settings;
 pub use storage::{AutoCompaction, StorageConfig};
 pub use subcommand::{Program, Run, SUBCOMMANDS, Subcommand};
-pub use table::{GROUPS, Group, REMOVED, Removed};
+pub use table::{Group, REMOVED, Removed, Table, all};
 pub use url::{Url, parse_urls};
-pub use value::ValueError;
+pub use value::{Value, ValueError};
 
 use legacy::Source;
 use oxetcd_gotext::duration::GoDuration;
 use oxetcd_logging::{Level, LogOptions, LogStyle, Notice};
-use settings::Settings;
 use std::path::{Path, PathBuf};
 
 /// The etcd version that this server is compatible with and reports to clients.
@@ -124,12 +127,9 @@ pub struct Config {
     pub observe: ObserveConfig,
     /// Feature gates.
     pub features: FeatureGates,
-    /// The external database.
-    pub datastore: DatastoreConfig,
-    /// Continuous backups; `None` without `--archive-url`.
-    pub archive: Option<ArchiveConfig>,
-    /// Autopilot; `None` without `--autopilot`, and on an external database.
-    pub autopilot: Option<AutopilotConfig>,
+    /// What extras have taken over.
+    #[doc(hidden)]
+    pub delegated: Delegated,
     /// Automatic defragmentation; `None` if it is disabled, and on an external database.
     pub auto_defrag: Option<AutoDefragConfig>,
     /// Messages to log once logging is set up.
@@ -155,17 +155,27 @@ impl Config {
     ///
     /// # Errors
     /// When the program should print something and exit: help, the version, or an error.
-    pub fn load(args: &[String], env: &[(String, String)]) -> Result<Config, Exit> {
+    pub fn load<X: ExtraSettings>(args: &[String], env: &[(String, String)]) -> Result<(Config, X), Exit> {
         let mut notices = Vec::new();
-        Config::parse(args, env, &mut notices, None).map_err(|error| Exit::of(&error, &notices, args))
+        Config::parse(args, env, &mut notices, None)
+            .map_err(|error| Exit::of(&error, &notices, args, X::table()))
     }
 
-    /// Parses flags of the `etcd` binary, such as `["--name=a", "--data-dir=/srv/a"]`, ignoring the
-    /// environment.
+    /// Parses flags of the core, such as `["--name=a", "--data-dir=/srv/a"]`, ignoring the environment.
     ///
     /// # Errors
     /// When a flag is invalid, or is `--help` or `--version`.
     pub fn parse_flags(flags: impl IntoIterator<Item = impl Into<String>>) -> Result<Config, ConfigError> {
+        Config::parse_flags_with(flags).map(|(config, ())| config)
+    }
+
+    /// As [`Config::parse_flags`], with the flags of extras.
+    ///
+    /// # Errors
+    /// As [`Config::parse_flags`].
+    pub fn parse_flags_with<X: ExtraSettings>(
+        flags: impl IntoIterator<Item = impl Into<String>>,
+    ) -> Result<(Config, X), ConfigError> {
         let args: Vec<String> =
             ["etcd".to_owned()].into_iter().chain(flags.into_iter().map(Into::into)).collect();
         Config::parse(&args, &[], &mut Vec::new(), None)
@@ -176,18 +186,18 @@ impl Config {
     ///
     /// # Errors
     /// When the configuration is invalid, or the command line has `--help` or `--version`.
-    pub fn parse(
+    pub fn parse<X: ExtraSettings>(
         args: &[String],
         env: &[(String, String)],
         notices: &mut Vec<Notice>,
         locate: Option<Locate<'_>>,
-    ) -> Result<Config, ConfigError> {
-        let mut settings = flag_settings(args.get(1..).unwrap_or_default())?;
+    ) -> Result<(Config, X), ConfigError> {
+        let mut settings = flag_settings(X::table(), args.get(1..).unwrap_or_default())?;
         let file = file_path(&settings, env).map(|path| locate.map(|locate| locate(&path)).unwrap_or(path));
         let mut settings = match &file {
             Some(path) => {
                 notices.extend(overridden::warnings(&settings, env, path));
-                let mut loaded = file::load(Path::new(path), notices)?;
+                let mut loaded = file::load(X::table(), Path::new(path), notices)?;
                 loaded.cert_auth_mentions.extend(overridden::cert_auth(&settings, env));
                 overridden::keep_root_password_file(&settings, env, &mut loaded);
                 loaded
@@ -201,14 +211,14 @@ impl Config {
                 settings
             }
         };
-        let is_dir_chosen = settings.path("data-dir").is_some();
+        let is_dir_chosen = settings.path(&all::DATA_DIR).is_some();
         defaults::apply_container(&mut settings)?;
         if let Some(locate) = locate {
             paths::relocate(&mut settings, locate);
         }
-        let mut config = Config::of(&settings, file.is_some(), notices)?;
+        let (mut config, extras) = Config::of(&settings, file.is_some(), notices)?;
         config.auth.root_password = RootPasswordVariable::of(env);
-        if config.datastore.endpoint.is_none() {
+        if config.delegated.log.is_none() {
             defaults::check_data_dir(&mut config, is_dir_chosen, notices)?;
         }
         if let Some(path) = &file {
@@ -216,7 +226,7 @@ impl Config {
         }
         notices.push(Notice::new(Level::Info, "Running: ").routine().with("args", shown_arguments(args)));
         config.notices.clone_from(notices);
-        Ok(config)
+        Ok((config, extras))
     }
 
     /// Validates flags (without the program name) and an environment. Opens no socket and does not read
@@ -224,32 +234,44 @@ impl Config {
     ///
     /// # Errors
     /// With the first invalid setting.
-    pub fn validate_flags(flags: &[String], env: &[(String, String)]) -> Result<(), ConfigError> {
-        let mut settings = flag_settings(flags)?;
+    pub fn validate_flags<X: ExtraSettings>(
+        flags: &[String],
+        env: &[(String, String)],
+    ) -> Result<(), ConfigError> {
+        let mut settings = flag_settings(X::table(), flags)?;
         let on_command_line = settings.clone();
         environment::apply(env, &mut settings, &mut Vec::new())?;
         let source = Source::Flags { on_command_line: &on_command_line };
         legacy::migrate(&mut settings, source, &mut Vec::new())?;
         defaults::apply_container(&mut settings)?;
-        Config::check(&settings, false)
+        Config::check::<X>(&settings, false)
     }
 
     /// Validates the content of a configuration file. Opens no socket and no file.
     ///
     /// # Errors
     /// With the first invalid setting.
-    pub fn validate_file(content: &[u8]) -> Result<(), ConfigError> {
-        Config::check(&file::parse(content, "configuration", &mut Vec::new())?, true)
+    pub fn validate_file<X: ExtraSettings>(content: &[u8]) -> Result<(), ConfigError> {
+        Config::check::<X>(&file::parse(X::table(), content, "configuration", &mut Vec::new())?, true)
     }
 
-    fn check(settings: &Settings, from_file: bool) -> Result<(), ConfigError> {
-        Config::build(settings, from_file, &mut Vec::new())?.cluster.members()?;
+    /// The configuration without any flags, with that of the extras.
+    pub fn default_with<X: ExtraSettings>() -> (Config, X) {
+        Config::of(&Settings::defaults(X::table()), false, &mut Vec::new()).expect("defaults pass the checks")
+    }
+
+    fn check<X: ExtraSettings>(settings: &Settings, from_file: bool) -> Result<(), ConfigError> {
+        Config::build::<X>(settings, from_file, &mut Vec::new())?.0.cluster.members()?;
         Ok(())
     }
 
     /// [`Config::build`], with the defaults that depend on this host.
-    fn of(settings: &Settings, from_file: bool, notices: &mut Vec<Notice>) -> Result<Config, ConfigError> {
-        let mut config = Config::build(settings, from_file, notices)?;
+    fn of<X: ExtraSettings>(
+        settings: &Settings,
+        from_file: bool,
+        notices: &mut Vec<Notice>,
+    ) -> Result<(Config, X), ConfigError> {
+        let (mut config, extras) = Config::build(settings, from_file, notices)?;
         legacy::check_v2_discovery(settings, &config.member)?;
         let name = config.member.name.clone();
         if let Some(host) =
@@ -258,15 +280,19 @@ impl Config {
             let notice = Notice::new(Level::Info, "detected default host for advertise");
             notices.push(notice.with("host", host));
         }
-        if settings.path("data-dir").is_none() && settings.text("datastore-endpoint").is_empty() {
+        if settings.path(&all::DATA_DIR).is_none() && config.delegated.log.is_none() {
             let notice = Notice::new(Level::Warn, "'data-dir' was empty; using default").routine();
             notices.push(notice.with("data-dir", config.member.data_dir.display().to_string()));
         }
-        Ok(config)
+        Ok((config, extras))
     }
 
     /// Validates the settings and groups them by subject.
-    fn build(settings: &Settings, from_file: bool, notices: &mut Vec<Notice>) -> Result<Config, ConfigError> {
+    fn build<X: ExtraSettings>(
+        settings: &Settings,
+        from_file: bool,
+        notices: &mut Vec<Notice>,
+    ) -> Result<(Config, X), ConfigError> {
         let (log, log_style) = log::options(settings)?;
         checks::check(settings, from_file, notices)?;
         warn_of_ineffective_flags(settings, notices);
@@ -282,49 +308,44 @@ impl Config {
             log,
             log_style,
             observe: ObserveConfig::of(settings)?,
-            features: settings
-                .gates("feature-gates")
-                .clone()
-                .with_compact_check_time(settings.is_given("compact-hash-check-time")),
-            archive: ArchiveConfig::of(settings)?,
+            features: (*settings.get(&all::FEATURE_GATES))
+                .with_compact_check_time(settings.is_given(&all::COMPACT_HASH_CHECK_TIME)),
             auto_defrag: AutoDefragConfig::of(settings)?,
-            autopilot: AutopilotConfig::of(settings)?,
-            datastore: DatastoreConfig::of(settings, notices)?,
+            delegated: Delegated::default(),
             notices: Vec::new(),
             empty_default_dir: None,
         };
+        let extras = X::read(settings, &mut config, notices)?;
         cert_auth::check(&config, &settings.cert_auth_mentions)?;
-        if config.datastore.endpoint.is_some() {
+        if config.delegated.log.is_some() {
             config.auto_defrag = None;
-            config.autopilot = None;
         }
-        Ok(config)
+        Ok((config, extras))
     }
 }
 
 impl Default for Config {
     /// The configuration without any flags.
     fn default() -> Self {
-        Config::of(&Settings::defaults(), false, &mut Vec::new()).expect("defaults pass the checks")
+        Config::default_with::<()>().0
     }
 }
 
-fn flag_settings(flags: &[String]) -> Result<Settings, ConfigError> {
-    let mut settings = Settings::defaults();
+fn flag_settings(table: Table, flags: &[String]) -> Result<Settings, ConfigError> {
+    let mut settings = Settings::defaults(table);
     let rest = arguments::parse(flags, &mut settings)?;
     if let Some(first) = rest.first() {
         return Err(ConfigError::UnexpectedArgument(secrets::redacted_argument(first)));
     }
-    if settings.bool("version") {
+    if settings.get(&all::VERSION) {
         return Err(ConfigError::Version);
     }
     Ok(settings)
 }
 
 fn file_path(settings: &Settings, env: &[(String, String)]) -> Option<String> {
-    let flag = Some(settings.text("config-file")).filter(|path| !path.is_empty());
-    let variable = || env.iter().find(|(key, _)| key == "ETCD_CONFIG_FILE").map(|(_, path)| path.as_str());
-    flag.or_else(variable).filter(|path| !path.is_empty()).map(str::to_owned)
+    let variable = env.iter().find(|(key, _)| key == "ETCD_CONFIG_FILE").map(|(_, path)| path.clone());
+    [settings.get(&all::CONFIG_FILE)].into_iter().chain(variable).find(|path| !path.is_empty())
 }
 
 fn loaded(path: &str) -> Notice {

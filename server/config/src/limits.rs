@@ -1,6 +1,6 @@
 //! Request limits, and thresholds for logging slow requests.
 
-use crate::settings::Settings;
+use crate::{settings::Settings, table::all};
 use std::time::Duration;
 
 /// Request limits and slow-request thresholds.
@@ -25,15 +25,15 @@ const MIN_PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 
 impl LimitsConfig {
     pub(super) fn of(settings: &Settings) -> Self {
-        let size = |name: &str| usize::try_from(settings.uint(name)).unwrap_or(usize::MAX);
-        let progress = settings.duration_or("watch-progress-notify-interval", Duration::from_secs(600));
+        let size = |setting| usize::try_from(settings.get::<u64>(setting)).unwrap_or(usize::MAX);
+        let progress = settings.duration_or(&all::WATCH_PROGRESS_NOTIFY_INTERVAL, Duration::from_secs(600));
         LimitsConfig {
-            max_txn_ops: size("max-txn-ops"),
-            max_request_bytes: size("max-request-bytes"),
-            memory_budget_bytes: Some(settings.uint("memory-budget-bytes")).filter(|bytes| *bytes > 0),
-            warning_apply: settings.duration("warning-apply-duration").wait(),
+            max_txn_ops: size(&all::MAX_TXN_OPS),
+            max_request_bytes: size(&all::MAX_REQUEST_BYTES),
+            memory_budget_bytes: Some(settings.get(&all::MEMORY_BUDGET_BYTES)).filter(|bytes| *bytes > 0),
+            warning_apply: settings.get(&all::WARNING_APPLY_DURATION).wait(),
             warning_unary_request: settings
-                .duration_or("warning-unary-request-duration", Duration::from_millis(300)),
+                .duration_or(&all::WARNING_UNARY_REQUEST_DURATION, Duration::from_millis(300)),
             watch_progress_interval: progress.max(MIN_PROGRESS_INTERVAL),
         }
     }

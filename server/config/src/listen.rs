@@ -1,6 +1,6 @@
 //! Listener addresses and connection settings.
 
-use crate::{settings::Settings, url::Url};
+use crate::{settings::Settings, table::all, url::Url};
 use std::{collections::BTreeSet, time::Duration};
 
 /// Settings of listeners and connections.
@@ -23,8 +23,6 @@ pub struct ListenConfig {
     pub keepalive: Keepalive,
     /// Whether the JSON gateway is served.
     pub grpc_gateway: bool,
-    /// Whether the browser console is served beside the JSON gateway.
-    pub console: bool,
     /// Whether the v2 API is served.
     pub v2: bool,
     /// Whether `--enable-v2` was given. A cluster that was migrated from etcd needs that for its first v2 write.
@@ -60,36 +58,35 @@ pub struct Keepalive {
 
 impl ListenConfig {
     pub(super) fn of(settings: &Settings) -> Self {
-        let set = |name: &str| settings.list(name).iter().cloned().collect();
+        let set = |setting| settings.get::<Vec<String>>(setting).into_iter().collect();
         ListenConfig {
-            peer: settings.urls("listen-peer-urls").to_vec(),
-            client: settings.urls("listen-client-urls").to_vec(),
-            client_http: settings.urls("listen-client-http-urls").to_vec(),
-            metrics: settings.urls("listen-metrics-urls").to_vec(),
+            peer: settings.get(&all::LISTEN_PEER_URLS),
+            client: settings.get(&all::LISTEN_CLIENT_URLS),
+            client_http: settings.get(&all::LISTEN_CLIENT_HTTP_URLS),
+            metrics: settings.get(&all::LISTEN_METRICS_URLS),
             socket: SocketOptions {
-                reuse_port: settings.bool("socket-reuse-port"),
-                reuse_address: settings.bool("socket-reuse-address"),
+                reuse_port: settings.get(&all::SOCKET_REUSE_PORT),
+                reuse_address: settings.get(&all::SOCKET_REUSE_ADDRESS),
             },
-            max_concurrent_streams: streams(settings.uint("max-concurrent-streams")),
+            max_concurrent_streams: streams(settings.get(&all::MAX_CONCURRENT_STREAMS)),
             keepalive: Keepalive {
-                min_time: settings.duration("grpc-keepalive-min-time").wait(),
-                interval: settings.duration("grpc-keepalive-interval").wait(),
-                timeout: settings.duration("grpc-keepalive-timeout").wait(),
+                min_time: settings.get(&all::GRPC_KEEPALIVE_MIN_TIME).wait(),
+                interval: settings.get(&all::GRPC_KEEPALIVE_INTERVAL).wait(),
+                timeout: settings.get(&all::GRPC_KEEPALIVE_TIMEOUT).wait(),
             },
-            grpc_gateway: settings.bool("enable-grpc-gateway"),
-            console: settings.bool("enable-console"),
+            grpc_gateway: settings.get(&all::ENABLE_GRPC_GATEWAY),
             v2: serves_v2(settings),
-            is_v2_requested: serves_v2(settings) && settings.is_given("enable-v2"),
-            cors: set("cors"),
-            host_whitelist: set("host-whitelist"),
+            is_v2_requested: serves_v2(settings) && settings.is_given(&all::ENABLE_V2),
+            cors: set(&all::CORS),
+            host_whitelist: set(&all::HOST_WHITELIST),
         }
     }
 }
 
 /// No release of etcd serves the v2 API at a stage after `not-yet`, so such a stage turns our default off.
 pub(super) fn serves_v2(settings: &Settings) -> bool {
-    let is_retired = !matches!(settings.text("v2-deprecation"), "" | "not-yet");
-    settings.bool("enable-v2") && (settings.is_given("enable-v2") || !is_retired)
+    let is_retired = !matches!(settings.get(&all::V2_DEPRECATION).as_str(), "" | "not-yet");
+    settings.get(&all::ENABLE_V2) && (settings.is_given(&all::ENABLE_V2) || !is_retired)
 }
 
 /// The stream limit of a connection; 0 means unlimited.

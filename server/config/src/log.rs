@@ -1,6 +1,6 @@
 //! Logging settings.
 
-use crate::{error::ConfigError, settings::Settings};
+use crate::{error::ConfigError, settings::Settings, table::all};
 use oxetcd_logging::{Format, Level, LogOptions, LogStyle, Output, Rotation};
 use serde::Deserialize;
 use std::collections::BTreeSet;
@@ -9,34 +9,34 @@ const DEFAULT: &str = "default";
 
 /// Validates the logging flags and builds their options.
 pub(super) fn options(settings: &Settings) -> Result<(LogOptions, LogStyle), ConfigError> {
-    match settings.text("logger") {
+    match settings.get(&all::LOGGER).as_str() {
         "zap" => {}
         "capnslog" => return Err(ConfigError::RemovedLogger),
         other => return Err(ConfigError::UnknownLogger(other.to_owned())),
     }
-    let names = settings.list("log-outputs");
+    let names = settings.get(&all::LOG_OUTPUTS);
     if names.len() > 1 && names.iter().any(|name| name == DEFAULT) {
         return Err(ConfigError::DefaultWithOtherLogOutputs);
     }
     if names.is_empty() {
         return Err(ConfigError::NoLogOutput);
     }
-    let outputs = outputs(names)?;
-    let is_chosen = settings.is_given("log-format") && !settings.text("log-format").is_empty();
+    let outputs = outputs(&names)?;
+    let is_chosen = settings.is_given(&all::LOG_FORMAT) && !settings.get(&all::LOG_FORMAT).is_empty();
     let mut style = LogStyle::default();
     style.text_on_terminal = !is_chosen;
-    style.brief_start = !settings.is_given("log-level");
-    let rotation = match settings.bool("enable-log-rotation") {
-        true => Some(rotation(settings.text("log-rotation-config-json"), &outputs, &mut style)?),
+    style.brief_start = !settings.is_given(&all::LOG_LEVEL);
+    let rotation = match settings.get(&all::ENABLE_LOG_ROTATION) {
+        true => Some(rotation(&settings.get(&all::LOG_ROTATION_CONFIG_JSON), &outputs, &mut style)?),
         false => None,
     };
-    let level = settings.text("log-level");
-    let format = match settings.text("log-format") {
+    let level = settings.get(&all::LOG_LEVEL);
+    let format = match settings.get(&all::LOG_FORMAT).as_str() {
         "json" | "" => Format::Json,
         "console" => Format::Console,
         other => return Err(ConfigError::UnknownLogFormat(other.to_owned())),
     };
-    let level = Level::parse(level).ok_or_else(|| ConfigError::UnknownLogLevel(level.to_owned()))?;
+    let level = Level::parse(&level).ok_or(ConfigError::UnknownLogLevel(level))?;
     Ok((LogOptions { level, format, outputs, rotation }, style))
 }
 

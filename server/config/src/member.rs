@@ -1,6 +1,7 @@
 //! A member's identity and data location.
 
-use crate::settings::Settings;
+use crate::{settings::Settings, table::all};
+use oxetcd_fs::DataDir;
 use std::path::{Path, PathBuf};
 
 /// A member's name, directories and storage engine.
@@ -20,18 +21,30 @@ pub struct MemberConfig {
 }
 
 impl MemberConfig {
+    /// The paths in the data directory.
+    #[doc(hidden)]
+    pub fn dir(&self) -> DataDir<'_> {
+        DataDir::at(&self.data_dir)
+    }
+
+    /// The directory of the write-ahead log, wherever it is.
+    #[doc(hidden)]
+    pub fn wal_path(&self) -> PathBuf {
+        self.dir().wal(self.wal_dir.as_deref())
+    }
+
     /// Whether the member has run before, so that it will not bootstrap.
     pub(super) fn has_wal(&self) -> bool {
-        holds_wal(&self.wal_dir.clone().unwrap_or_else(|| self.data_dir.join("member").join("wal")))
+        holds_wal(&self.wal_path())
     }
 
     pub(super) fn of(settings: &Settings) -> Self {
-        let name = settings.text("name").to_owned();
+        let name = settings.get(&all::NAME);
         MemberConfig {
-            data_dir: settings.path("data-dir").unwrap_or_else(|| PathBuf::from(format!("{name}.etcd"))),
-            wal_dir: settings.path("wal-dir"),
-            backend: settings.text("backend").to_owned(),
-            force_new_cluster: settings.bool("force-new-cluster"),
+            data_dir: settings.path(&all::DATA_DIR).unwrap_or_else(|| PathBuf::from(format!("{name}.etcd"))),
+            wal_dir: settings.path(&all::WAL_DIR),
+            backend: settings.get(&all::BACKEND),
+            force_new_cluster: settings.get(&all::FORCE_NEW_CLUSTER),
             name,
         }
     }

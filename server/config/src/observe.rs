@@ -1,6 +1,6 @@
 //! Metrics and traces.
 
-use crate::{error::ConfigError, settings::Settings};
+use crate::{error::ConfigError, settings::Settings, table::all};
 use std::path::PathBuf;
 
 /// The level of detail of metrics: `--metrics`.
@@ -56,26 +56,27 @@ fn collector(target: &str) -> Result<String, ConfigError> {
 impl ObserveConfig {
     /// Fails if tracing is enabled with a sampling rate outside 0 to 1,000,000.
     pub(super) fn of(settings: &Settings) -> Result<Self, ConfigError> {
-        let rate = settings.int("distributed-tracing-sampling-rate");
-        let enabled = settings.bool("enable-distributed-tracing");
+        let rate = settings.get(&all::DISTRIBUTED_TRACING_SAMPLING_RATE);
+        let enabled = settings.get(&all::ENABLE_DISTRIBUTED_TRACING);
         if enabled && rate < 0 {
             return Err(ConfigError::SamplingRateNegative(rate));
         }
         if enabled && rate > MILLION {
             return Err(ConfigError::SamplingRateTooHigh(rate));
         }
-        let address = enabled.then(|| collector(settings.text("distributed-tracing-address"))).transpose()?;
+        let address =
+            enabled.then(|| collector(&settings.get(&all::DISTRIBUTED_TRACING_ADDRESS))).transpose()?;
         let tracing = address.map(|address| TracingConfig {
             address,
-            service: settings.text("distributed-tracing-service-name").to_owned(),
-            instance: settings.text("distributed-tracing-instance-id").to_owned(),
+            service: settings.get(&all::DISTRIBUTED_TRACING_SERVICE_NAME),
+            instance: settings.get(&all::DISTRIBUTED_TRACING_INSTANCE_ID),
             samples_per_million: u32::try_from(rate).unwrap_or(0),
         });
-        let extensive = settings.text("metrics") == "extensive";
+        let extensive = settings.get(&all::METRICS) == "extensive";
         Ok(ObserveConfig {
             metrics: if extensive { MetricsLevel::Extensive } else { MetricsLevel::Basic },
-            metrics_prefixes: settings.list("metrics-prefixes").to_vec(),
-            audit_log: settings.path("audit-log"),
+            metrics_prefixes: settings.get(&all::METRICS_PREFIXES),
+            audit_log: settings.path(&all::AUDIT_LOG),
             tracing,
         })
     }

@@ -1,18 +1,15 @@
 //! Warnings about the flags and variables that a configuration file overrides.
 
-use crate::{flag::Kind, port::Port, settings::Settings, table, value::Value};
+use crate::{flag::Kind, port::Port, settings::Settings, table::all, value::Value};
 use oxetcd_logging::{Level, Notice};
-
-const ROOT_PASSWORD_FILE: &str = "root-password-file";
 
 /// Names each flag and variable that is ignored because the settings come from `file`. The values are left
 /// out, since they may be secrets.
 pub(super) fn warnings(on_command_line: &Settings, env: &[(String, String)], file: &str) -> Vec<Notice> {
     let mut ignored = Vec::new();
-    for flag in
-        table::accepted().filter(|flag| !["config-file", "version", ROOT_PASSWORD_FILE].contains(&flag.name))
-    {
-        if on_command_line.is_given(flag.name) {
+    let effective = [all::CONFIG_FILE.flag.name, all::VERSION.flag.name, all::ROOT_PASSWORD_FILE.flag.name];
+    for flag in on_command_line.table.accepted().filter(|flag| !effective.contains(&flag.name)) {
+        if on_command_line.given(flag).is_some() {
             ignored.push(format!("--{}", flag.name));
         }
         let variable = flag.env();
@@ -33,9 +30,10 @@ pub(super) fn cert_auth(on_command_line: &Settings, env: &[(String, String)]) ->
     let is_true = |value: &str| Value::parse(Kind::Bool, value, None).is_ok_and(|it| it == Value::Bool(true));
     let mut mentions = Vec::new();
     for port in Port::ALL {
-        let variable = format!("ETCD_{}", port.flag().to_ascii_uppercase().replace('-', "_"));
-        if on_command_line.bool(port.flag()) {
-            mentions.push((port, format!("--{} beside a configuration file", port.flag())));
+        let setting = port.cert_auth();
+        let variable = setting.flag.env();
+        if on_command_line.get(setting) {
+            mentions.push((port, format!("--{} beside a configuration file", setting.flag.name)));
         } else if env.iter().any(|(name, value)| *name == variable && is_true(value)) {
             mentions.push((port, format!("{variable} beside a configuration file")));
         }
@@ -50,11 +48,11 @@ pub(super) fn keep_root_password_file(
     env: &[(String, String)],
     loaded: &mut Settings,
 ) {
-    let Some(flag) = table::accepted().find(|flag| flag.name == ROOT_PASSWORD_FILE) else { return };
-    let in_env = env.iter().find(|(name, _)| *name == flag.env()).map_or("", |(_, path)| path.as_str());
-    let paths = [loaded.text(flag.name), on_command_line.text(flag.name), in_env];
-    let path = paths.iter().find(|path| !path.is_empty()).map(ToString::to_string);
-    if let Some(path) = path {
-        loaded.set(flag, &path).expect("any text is a valid path");
+    let setting = &all::ROOT_PASSWORD_FILE;
+    let in_env =
+        env.iter().find(|(name, _)| *name == setting.flag.env()).map_or_default(|(_, path)| path.clone());
+    let paths = [loaded.get(setting), on_command_line.get(setting), in_env];
+    if let Some(path) = paths.into_iter().find(|path| !path.is_empty()) {
+        loaded.put(&setting.flag, Value::Text(path));
     }
 }

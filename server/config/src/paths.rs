@@ -1,7 +1,7 @@
 //! Rewrites the settings that name files, for a reader with another root or working directory than the
 //! member's.
 
-use crate::{member::MemberConfig, settings::Settings, table, value::Value};
+use crate::{member::MemberConfig, settings::Settings, value::Value};
 
 /// Translates a path as the member sees it into a path that the reader can open.
 pub type Locate<'a> = &'a dyn Fn(&str) -> String;
@@ -21,9 +21,9 @@ pub(super) fn relocate(settings: &mut Settings, locate: Locate<'_>) {
         true => output.clone(),
         false => locate(output.strip_prefix("file://").unwrap_or(output)),
     };
-    for flag in table::flags() {
+    for flag in settings.table.flags() {
         let is_path = PATH_ENDINGS.iter().any(|ending| flag.name.ends_with(ending));
-        let value = match (flag.name, settings.given(flag.name)) {
+        let value = match (flag.name, settings.given(flag)) {
             // Its default is relative.
             ("data-dir", _) => Value::Text(locate(&MemberConfig::of(settings).data_dir.to_string_lossy())),
             ("auth-token", Some(Value::Text(options))) => {

@@ -1,5 +1,7 @@
 //! The two kinds of listeners that can ask for certificates, and the names of their settings.
 
+use crate::{setting::Setting, table::all};
+
 /// The clients' or the peers' listeners.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Port {
@@ -11,16 +13,16 @@ impl Port {
     pub(super) const ALL: [Port; 2] = [Port::Client, Port::Peer];
 
     /// The flag that asks for certificates.
-    pub(super) fn flag(self) -> &'static str {
+    pub(super) fn cert_auth(self) -> &'static Setting<bool> {
         match self {
-            Port::Client => "client-cert-auth",
-            Port::Peer => "peer-client-cert-auth",
+            Port::Client => &all::CLIENT_CERT_AUTH,
+            Port::Peer => &all::PEER_CLIENT_CERT_AUTH,
         }
     }
 
     /// What the names of this port's flags begin with.
     pub(super) fn prefix(self) -> &'static str {
-        self.flag().trim_end_matches("client-cert-auth")
+        self.cert_auth().flag.name.trim_suffix("client-cert-auth")
     }
 
     /// This port's section of the configuration file.

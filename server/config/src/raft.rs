@@ -1,6 +1,7 @@
 //! Raft timing and log settings.
 
-use crate::settings::Settings;
+use crate::{settings::Settings, table::all};
+use oxetcd_gotext::duration::GoDuration;
 use std::time::Duration;
 
 /// Raft settings.
@@ -34,18 +35,18 @@ pub(super) const MIN_PEER_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl RaftConfig {
     pub(super) fn of(settings: &Settings) -> Self {
-        let timeout = |name: &str| settings.duration(name).wait().max(MIN_PEER_TIMEOUT);
+        let timeout = |setting| settings.get::<GoDuration>(setting).wait().max(MIN_PEER_TIMEOUT);
         RaftConfig {
-            heartbeat_ms: settings.uint("heartbeat-interval"),
-            election_ms: settings.uint("election-timeout"),
-            initial_election_tick_advance: settings.bool("initial-election-tick-advance"),
-            pre_vote: settings.bool("pre-vote"),
-            snapshot_count: settings.uint("snapshot-count"),
-            snapshot_catchup_entries: settings.uint("snapshot-catchup-entries"),
-            max_wals: settings.uint("max-wals"),
-            max_snapshots: settings.uint("max-snapshots"),
-            read_timeout: timeout("raft-read-timeout"),
-            write_timeout: timeout("raft-write-timeout"),
+            heartbeat_ms: settings.get(&all::HEARTBEAT_INTERVAL),
+            election_ms: settings.get(&all::ELECTION_TIMEOUT),
+            initial_election_tick_advance: settings.get(&all::INITIAL_ELECTION_TICK_ADVANCE),
+            pre_vote: settings.get(&all::PRE_VOTE),
+            snapshot_count: settings.get(&all::SNAPSHOT_COUNT),
+            snapshot_catchup_entries: settings.get(&all::SNAPSHOT_CATCHUP_ENTRIES),
+            max_wals: settings.get(&all::MAX_WALS),
+            max_snapshots: settings.get(&all::MAX_SNAPSHOTS),
+            read_timeout: timeout(&all::RAFT_READ_TIMEOUT),
+            write_timeout: timeout(&all::RAFT_WRITE_TIMEOUT),
         }
     }
 

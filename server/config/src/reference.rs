@@ -6,7 +6,7 @@
 use crate::{
     flag::{Effect, Flag, Kind, deprecation_summary},
     gates::GATES,
-    table::{FIELDS, FILE_ONLY, GROUPS, LEGACY, Role, Successor},
+    table::{FIELDS, LEGACY, Role, Successor, Table, all::FILE_ONLY_FLAGS},
 };
 use oxetcd_gotext::duration::GoDuration;
 use std::{collections::BTreeSet, fmt::Write as _};
@@ -14,8 +14,8 @@ use std::{collections::BTreeSet, fmt::Write as _};
 const INTRODUCTION: &str = "\
 # Configuration of `etcd`
 
-<!-- Generated from the table of flags in server/config. After changing the table, run
-OXETCD_BLESS=1 cargo test -p oxetcd-config --lib -->
+<!-- Generated from the declarations of the flags. After changing one, run
+OXETCD_BLESS=1 cargo test -p oxetcd-server --lib -->
 
 This page lists every setting of the server, with its default after the `=`. Flags that etcd 3.7.5 rejects are marked \"Not a flag of etcd\".
 Before you roll back to etcd, remove those flags, and the feature gates that are marked in the same way.
@@ -41,9 +41,9 @@ except for a test object at `--archive-url`, which it deletes again.
 ";
 
 /// The reference of all settings, in Markdown.
-pub fn reference() -> String {
+pub fn reference(table: Table) -> String {
     let mut out = INTRODUCTION.to_owned();
-    for group in GROUPS {
+    for group in table.groups() {
         let Some(title) = group.title else { continue };
         // Writing to a string cannot fail.
         let _ = writeln!(out, "\n## {title}");
@@ -59,7 +59,7 @@ pub fn reference() -> String {
         let _ = writeln!(out, "* `{name}={default}` ({stage}): {}", sentence(gate.help, gate.effect));
     }
     out.push_str("\n## Ignored flags\nFlags of old releases, accepted with any value: ");
-    let ignored = GROUPS.iter().filter(|group| group.title.is_none()).flat_map(|group| group.flags);
+    let ignored = table.groups().filter(|group| group.title.is_none()).flat_map(|group| group.flags);
     let ignored: Vec<String> =
         ignored.filter(|flag| flag.kind == Kind::Ignored).map(|flag| format!("`--{}`", flag.name)).collect();
     let _ = writeln!(out, "{}.", ignored.join(", "));
@@ -84,8 +84,8 @@ fn legacy(out: &mut String) {
     for legacy in LEGACY {
         let Flag { name, help, .. } = legacy.flag;
         match legacy.successor {
-            Successor::Flag(new) if name.strip_prefix("experimental-") == Some(new) => {
-                renamed.push(format!("`--{new}`"));
+            Successor::Flag(new) if name.strip_prefix("experimental-") == Some(new.name) => {
+                renamed.push(format!("`--{}`", new.name));
             }
             _ => others.push((name, help.to_owned())),
         }
@@ -100,7 +100,7 @@ fn file_keys(out: &mut String) {
     out.push_str(
         "etcd also reads the Go names of some fields from the file, and older releases had other keys.\n\n",
     );
-    for flag in FILE_ONLY {
+    for flag in FILE_ONLY_FLAGS {
         let _ = writeln!(out, "* `{}`: {}", flag.file_key().unwrap_or_default(), flag.help);
     }
     let mut aliases = Vec::new();
@@ -164,23 +164,23 @@ fn sentence(help: &str, effect: Effect) -> String {
 /// A sample configuration file with every key at its default, commented out.
 ///
 /// Lines with exactly one space after the `#` are descriptions; all others can be uncommented.
-pub fn sample() -> String {
+pub fn sample(table: Table) -> String {
     let mut out = "\
 # Configuration of etcd, for `etcd --config-file FILE`. Every key is listed with its default: uncomment those that you
 # set, and their section if they have one. `etcd check-config FILE` validates a file.
 # Durations are in nanoseconds.
 "
     .to_owned();
-    level("", 0, &mut out);
+    level(table, "", 0, &mut out);
     out
 }
 
 /// Writes the keys that begin with `prefix`, its sections last.
-fn level(prefix: &str, depth: usize, out: &mut String) {
+fn level(table: Table, prefix: &str, depth: usize, out: &mut String) {
     let indent = "  ".repeat(depth);
     let mut sections = Vec::new();
-    let listed = GROUPS.iter().filter(|group| group.title.is_some()).flat_map(|group| group.flags);
-    for flag in listed.chain(FILE_ONLY) {
+    let listed = table.groups().filter(|group| group.title.is_some()).flat_map(|group| group.flags);
+    for flag in listed.chain(FILE_ONLY_FLAGS) {
         let Some(rest) = flag.file_key().and_then(|key| key.strip_prefix(prefix)) else { continue };
         match rest.split_once('.') {
             None => {
@@ -192,7 +192,7 @@ fn level(prefix: &str, depth: usize, out: &mut String) {
     }
     for section in sections {
         let _ = write!(out, "\n#{indent}{section}:\n");
-        level(&format!("{prefix}{section}."), depth + 1, out);
+        level(table, &format!("{prefix}{section}."), depth + 1, out);
     }
 }
 

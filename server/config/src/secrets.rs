@@ -34,7 +34,7 @@ fn is_database_url(text: &str) -> bool {
 
 /// Redacts the password of a database URL or connection string. The text may be malformed, so every part that
 /// could belong to a password is redacted.
-pub(super) fn redacted_url(url: &str) -> String {
+pub fn redacted_url(url: &str) -> String {
     let parameter = url.match_indices('=').map(|(at, _)| at).find(|at| {
         let name = url[..*at].trim_end().rsplit(['?', '&', ' ']).next().unwrap_or_default();
         let name = name.to_ascii_lowercase();

@@ -1,6 +1,6 @@
 //! TLS and authentication settings.
 
-use crate::{error::ConfigError, settings::Settings};
+use crate::{error::ConfigError, settings::Settings, table::all};
 pub use oxetcd_tls::{TlsOptions, TlsVersion};
 use std::time::Duration;
 
@@ -31,9 +31,9 @@ pub struct TlsConfig {
 impl SecurityConfig {
     /// Fails for an unknown TLS version, or versions and cipher suites that conflict.
     pub(super) fn of(settings: &Settings) -> Result<Self, ConfigError> {
-        let tls_min = version(settings.text("tls-min-version"))?;
-        let tls_max = version(settings.text("tls-max-version"))?;
-        let cipher_suites = settings.list("cipher-suites").to_vec();
+        let tls_min = version(&settings.get(&all::TLS_MIN_VERSION))?;
+        let tls_max = version(&settings.get(&all::TLS_MAX_VERSION))?;
+        let cipher_suites = settings.get(&all::CIPHER_SUITES);
         check_versions(tls_min, tls_max, &cipher_suites)?;
         let both = TlsOptions {
             cipher_suites: cipher_suites.clone(),
@@ -41,19 +41,38 @@ impl SecurityConfig {
             max_version: tls_max,
             ..TlsOptions::default()
         };
-        let mut client = TlsConfig::of(settings, "", "client-", both.clone());
-        client.options.allowed_hostnames = settings.list("client-cert-allowed-hostname").to_vec();
-        client.options.allowed_cns = settings.list("client-cert-allowed-cn").to_vec();
-        // Only the metrics listeners check it.
-        client.options.check_caller_address = !settings.bool("client-skip-client-san-verification");
-        let mut peer = TlsConfig::of(settings, "peer-", "peer-", both);
-        peer.options.allowed_hostnames = settings.list("peer-cert-allowed-hostname").to_vec();
-        peer.options.allowed_cns = settings.list("peer-cert-allowed-cn").to_vec();
-        peer.options.check_caller_address = !settings.bool("peer-skip-client-san-verification");
-        peer.options.insecure_skip_verify = settings.bool("peer-insecure-skip-verify");
-        peer.options.server_name =
-            Some(settings.text("peer-server-name").to_owned()).filter(|name| !name.is_empty());
-        let self_signed_years = settings.uint("self-signed-cert-validity").max(1);
+        let client = TlsOptions {
+            cert_file: settings.path(&all::CERT_FILE),
+            key_file: settings.path(&all::KEY_FILE),
+            client_cert_file: settings.path(&all::CLIENT_CERT_FILE),
+            client_key_file: settings.path(&all::CLIENT_KEY_FILE),
+            trusted_ca_file: settings.path(&all::TRUSTED_CA_FILE),
+            crl_file: settings.path(&all::CLIENT_CRL_FILE),
+            client_cert_auth: settings.get(&all::CLIENT_CERT_AUTH),
+            allowed_hostnames: settings.get(&all::CLIENT_CERT_ALLOWED_HOSTNAME),
+            allowed_cns: settings.get(&all::CLIENT_CERT_ALLOWED_CN),
+            // Only the metrics listeners check it.
+            check_caller_address: !settings.get(&all::CLIENT_SKIP_CLIENT_SAN_VERIFICATION),
+            ..both.clone()
+        };
+        let peer = TlsOptions {
+            cert_file: settings.path(&all::PEER_CERT_FILE),
+            key_file: settings.path(&all::PEER_KEY_FILE),
+            client_cert_file: settings.path(&all::PEER_CLIENT_CERT_FILE),
+            client_key_file: settings.path(&all::PEER_CLIENT_KEY_FILE),
+            trusted_ca_file: settings.path(&all::PEER_TRUSTED_CA_FILE),
+            crl_file: settings.path(&all::PEER_CRL_FILE),
+            client_cert_auth: settings.get(&all::PEER_CLIENT_CERT_AUTH),
+            allowed_hostnames: settings.get(&all::PEER_CERT_ALLOWED_HOSTNAME),
+            allowed_cns: settings.get(&all::PEER_CERT_ALLOWED_CN),
+            check_caller_address: !settings.get(&all::PEER_SKIP_CLIENT_SAN_VERIFICATION),
+            insecure_skip_verify: settings.get(&all::PEER_INSECURE_SKIP_VERIFY),
+            server_name: Some(settings.get(&all::PEER_SERVER_NAME)).filter(|name| !name.is_empty()),
+            ..both
+        };
+        let client = TlsConfig { options: client, auto_tls: settings.get(&all::AUTO_TLS) };
+        let peer = TlsConfig { options: peer, auto_tls: settings.get(&all::PEER_AUTO_TLS) };
+        let self_signed_years = settings.get(&all::SELF_SIGNED_CERT_VALIDITY).max(1);
         Ok(SecurityConfig { client, peer, cipher_suites, self_signed_years })
     }
 }
@@ -77,25 +96,6 @@ pub(super) fn check_versions(
         (Some(TlsVersion::V13), Some(TlsVersion::V12)) => Err(ConfigError::EmptyTlsVersionRange),
         (Some(TlsVersion::V13), _) if !cipher_suites.is_empty() => Err(ConfigError::CipherSuitesWithTls13),
         _ => Ok(()),
-    }
-}
-
-impl TlsConfig {
-    /// Reads the flags that clients and peers have in common. Some client flags have no prefix.
-    fn of(settings: &Settings, prefix: &str, crl_prefix: &str, both: TlsOptions) -> Self {
-        let path = |rest: &str| settings.path(&format!("{prefix}{rest}"));
-        let switch = |rest: &str| settings.bool(&format!("{prefix}{rest}"));
-        let options = TlsOptions {
-            cert_file: path("cert-file"),
-            key_file: path("key-file"),
-            client_cert_file: path("client-cert-file"),
-            client_key_file: path("client-key-file"),
-            trusted_ca_file: path("trusted-ca-file"),
-            crl_file: settings.path(&format!("{crl_prefix}crl-file")),
-            client_cert_auth: switch("client-cert-auth"),
-            ..both
-        };
-        TlsConfig { options, auto_tls: switch("auto-tls") }
     }
 }
 
@@ -144,10 +144,10 @@ impl std::fmt::Debug for RootPasswordVariable {
 impl AuthConfig {
     pub(super) fn of(settings: &Settings) -> Self {
         AuthConfig {
-            token: settings.text("auth-token").to_owned(),
-            bcrypt_cost: settings.uint("bcrypt-cost"),
-            token_ttl: Duration::from_secs(settings.uint("auth-token-ttl")),
-            root_password_file: settings.path("root-password-file"),
+            token: settings.get(&all::AUTH_TOKEN),
+            bcrypt_cost: settings.get(&all::BCRYPT_COST),
+            token_ttl: Duration::from_secs(settings.get(&all::AUTH_TOKEN_TTL)),
+            root_password_file: settings.path(&all::ROOT_PASSWORD_FILE),
             root_password: None,
         }
     }

@@ -1,6 +1,6 @@
 //! Storage settings: quota, batching and maintenance.
 
-use crate::{error::ConfigError, settings::Settings};
+use crate::{error::ConfigError, settings::Settings, table::all};
 use oxetcd_gotext::duration::GoDuration;
 use std::time::Duration;
 
@@ -53,26 +53,26 @@ const DEFAULT_QUOTA_BYTES: u64 = 2 << 30;
 impl StorageConfig {
     /// Fails if `--auto-compaction-retention` is neither an integer nor a duration.
     pub(super) fn of(settings: &Settings) -> Result<Self, ConfigError> {
-        let mode = settings.text("auto-compaction-mode");
+        let mode = settings.get(&all::AUTO_COMPACTION_MODE);
         Ok(StorageConfig {
-            quota_bytes: match settings.int("quota-backend-bytes") {
+            quota_bytes: match settings.get(&all::QUOTA_BACKEND_BYTES) {
                 0 => Some(DEFAULT_QUOTA_BYTES),
                 bytes => u64::try_from(bytes).ok(),
             },
-            auto_disarm_nospace: settings.bool("auto-disarm-nospace"),
-            batch_interval: settings.duration_or("backend-batch-interval", Duration::from_millis(100)),
-            batch_limit: positive_or(settings.int("backend-batch-limit"), 10_000),
-            compaction_batch_limit: positive_or(settings.int("compaction-batch-limit"), 1000),
+            auto_disarm_nospace: settings.get(&all::AUTO_DISARM_NOSPACE),
+            batch_interval: settings.duration_or(&all::BACKEND_BATCH_INTERVAL, Duration::from_millis(100)),
+            batch_limit: positive_or(settings.get(&all::BACKEND_BATCH_LIMIT), 10_000),
+            compaction_batch_limit: positive_or(settings.get(&all::COMPACTION_BATCH_LIMIT), 1000),
             compaction_sleep_interval: settings
-                .duration_or("compaction-sleep-interval", Duration::from_millis(10)),
-            auto_compaction: AutoCompaction::parse(mode, settings.text("auto-compaction-retention"))?,
-            corrupt_check_time: Some(settings.duration("corrupt-check-time").wait())
+                .duration_or(&all::COMPACTION_SLEEP_INTERVAL, Duration::from_millis(10)),
+            auto_compaction: AutoCompaction::parse(&mode, &settings.get(&all::AUTO_COMPACTION_RETENTION))?,
+            corrupt_check_time: Some(settings.get(&all::CORRUPT_CHECK_TIME).wait())
                 .filter(|time| !time.is_zero()),
-            compact_hash_check_time: settings.duration("compact-hash-check-time").wait(),
-            bootstrap_defrag_threshold_mb: settings.uint("bootstrap-defrag-threshold-megabytes"),
-            stop_export_timeout: settings.duration("stop-export-timeout").wait(),
-            unsafe_no_fsync: settings.bool("unsafe-no-fsync"),
-            memory_mlock: settings.bool("memory-mlock"),
+            compact_hash_check_time: settings.get(&all::COMPACT_HASH_CHECK_TIME).wait(),
+            bootstrap_defrag_threshold_mb: settings.get(&all::BOOTSTRAP_DEFRAG_THRESHOLD_MEGABYTES),
+            stop_export_timeout: settings.get(&all::STOP_EXPORT_TIMEOUT).wait(),
+            unsafe_no_fsync: settings.get(&all::UNSAFE_NO_FSYNC),
+            memory_mlock: settings.get(&all::MEMORY_MLOCK),
         })
     }
 }

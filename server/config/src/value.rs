@@ -46,7 +46,8 @@ pub enum ValueError {
 
 /// The value of a flag.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Value {
+#[allow(missing_docs, reason = "each is named after its kind")]
+pub enum Value {
     Bool(bool),
     Int(i64),
     Uint(u64),

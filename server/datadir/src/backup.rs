@@ -22,6 +22,7 @@ use oxetcd_consensus::{
     raftpb::{ConfState, Entry, EntryType, HardState},
     wal::Replay,
 };
+use oxetcd_fs::DataDir;
 use oxetcd_machine::{
     Member, V2Change, V2Records,
     meta::{self, Applied, Notes},
@@ -62,7 +63,7 @@ impl Backup {
     /// When the member is running, its files are damaged or missing, or the target exists or cannot be
     /// written. No partial backup is left behind.
     pub fn execute(&self, wait: Duration) -> Result<(), DatadirError> {
-        let wal_dir = self.backup_wal_dir.clone().unwrap_or_else(|| self.backup_dir.join("member/wal"));
+        let wal_dir = DataDir::at(&self.backup_dir).wal(self.backup_wal_dir.as_deref());
         let mut new = NewDir::begin(&self.backup_dir, &wal_dir)?;
         let source = Source::open(self, wait)?;
         self.write(source, &mut new)?;
@@ -75,7 +76,7 @@ impl Backup {
         let own = source.own_tables(id, self.with_v3)?;
         let rest = if self.with_v3 { Some(source.engine.checkpoint()?) } else { None };
         let export = Export::new(Box::new(Copy { own, rest }))?;
-        replace_file(&snap_dir.join("db"), |file| {
+        replace_file(&snap_dir.join(DataDir::DATABASE), |file| {
             let layout = export.plan()?;
             export.write(layout, file)?;
             Ok(())
@@ -110,7 +111,7 @@ struct Source {
 
 impl Source {
     fn open(of: &Backup, wait: Duration) -> Result<Source, DatadirError> {
-        let wal_dir = of.wal_dir.clone().unwrap_or_else(|| of.data_dir.join("member/wal"));
+        let wal_dir = DataDir::at(&of.data_dir).wal(of.wal_dir.as_deref());
         if let Err(source) = wal_dir.metadata() {
             return Err(DatadirError::Stat { path: wal_dir, source });
         }
@@ -135,7 +136,7 @@ impl Source {
         let is_stale = engine.get(Table::Meta, meta::V2_STALE)?.is_some();
         let tree = match &data {
             Offline::Engine(_) if !is_stale => None,
-            _ => Some(v2_tree::until(&replay, &of.data_dir.join("member/snap"), &wal_dir, index)?),
+            _ => Some(v2_tree::until(&replay, &DataDir::at(&of.data_dir).snap(), &wal_dir, index)?),
         };
         let committed = replay.hard_state.commit().clamp(index, last.unwrap_or(start).max(index));
         let applied = Applied { index, term };

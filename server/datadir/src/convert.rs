@@ -18,6 +18,7 @@ use crate::{
     offline::open_waiting,
     remove, replace_file, validate_engine,
 };
+use oxetcd_fs::DataDir;
 use oxetcd_machine::meta::{self, Notes};
 use oxetcd_storage::{Engine, Table};
 use oxetcd_storage_bolt::{Layout, Reader};
@@ -57,7 +58,7 @@ pub fn convert_engine(
     if [AUTO, MEMORY].contains(&target) {
         return Err(DatadirError::NotPersistent { name: target.to_owned() });
     }
-    let snap_dir = data_dir.join("member/snap");
+    let snap_dir = DataDir::at(data_dir).snap();
     let current = || EngineDir::found_in(&snap_dir).unwrap_or(BOLT);
     if ![BOLT, target].contains(&current())
         && let Some(path) = EngineDir::beside_others(current(), &snap_dir).linked_directory()?
@@ -84,7 +85,7 @@ struct Conversion<'a> {
 impl Conversion<'_> {
     /// Returns the bytes in use before and after.
     fn run(&mut self, data: Offline) -> Result<(u64, u64), DatadirError> {
-        let path = self.snap_dir.join("db");
+        let path = self.snap_dir.join(DataDir::DATABASE);
         let locked = data.open_engine(self.wait)?;
         EngineDir::beside_others(self.source, self.snap_dir).remove_unfinished()?;
         let target_bytes = self.target_bytes(&*locked)?;

@@ -1,6 +1,7 @@
 //! The table of built-in storage engines. Cargo features decide which of them are compiled in.
 
 use crate::DatadirError;
+use oxetcd_fs::DataDir;
 use oxetcd_storage::{Engine, Memory, Result};
 use oxetcd_storage_bolt::Bolt;
 use std::{path::Path, sync::Arc};
@@ -10,7 +11,7 @@ pub(crate) const AUTO: &str = "auto";
 /// The engine that works on `member/snap/db` in place.
 pub(crate) const BOLT: &str = "bolt";
 /// The file of [`BOLT`].
-pub(crate) const DATABASE: &str = "db";
+pub(crate) const DATABASE: &str = DataDir::DATABASE;
 /// The engine that keeps nothing on disk.
 pub(crate) const MEMORY: &str = "memory";
 

@@ -9,6 +9,7 @@ use crate::{
     open_reader, survivor,
 };
 use oxetcd_consensus::raftpb::{Entry, EntryType};
+use oxetcd_fs::DataDir;
 use oxetcd_machine::meta::{self, Notes};
 use oxetcd_storage::{Batch, Checkpoint, Durability, Engine, Table};
 use oxetcd_storage_bolt::{Bolt, Reader};
@@ -84,7 +85,7 @@ fn check_migration(data_dir: &Path, current: (u64, u64), target: (u64, u64)) -> 
     if target > current {
         return Ok(());
     }
-    let wal_dir = data_dir.join("member/wal");
+    let wal_dir = DataDir::at(data_dir).wal(None);
     let replay = survivor::read_log(&wal_dir).map_err(MigrateError::OpenWal)?;
     let needed = replay.entries.iter().filter_map(needed).max();
     match needed.filter(|needed| target < *needed) {
@@ -148,7 +149,8 @@ fn set(offline: &Offline, target: (u64, u64), wait: Duration) -> Result<(), Data
 
 /// The database that a clean stop exported for etcd, if it is as recent as the engine.
 fn same_data_in_file(opened: &Opened, wait: Duration) -> Result<Option<PathBuf>, DatadirError> {
-    let path = opened.dir.as_ref().map(|dir| dir.with_file_name("db")).filter(|path| has_content(path));
+    let path =
+        opened.dir.as_ref().map(|dir| dir.with_file_name(DataDir::DATABASE)).filter(|path| has_content(path));
     let Some(path) = path else { return Ok(None) };
     let in_file = Database::from_reader(open_reader(&path, wait)?, &path).read_notes()?.applied;
     let in_engine = meta::applied_in(&*opened.engine)?;

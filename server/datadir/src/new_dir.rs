@@ -13,7 +13,7 @@ use crate::{
     ownership::{Depth, change_owner, warn_if_refused},
 };
 use oxetcd_consensus::{OsDisk, Wal, WalOptions};
-use oxetcd_fs::{LOST_AND_FOUND, Ownership, make_dir, sync_name};
+use oxetcd_fs::{DataDir, LOST_AND_FOUND, Ownership, make_dir, sync_name};
 use rustix::{
     fs::{FlockOperation, flock},
     io::Errno,
@@ -57,7 +57,7 @@ impl NewDir {
         let data_dir = data_dir.components().as_path();
         let wal_dir = wal_dir.components().as_path();
         // A volume may be mounted at `member` or at the data directory, so either can supply the owner.
-        let existing = [data_dir.join("member").metadata(), data_dir.metadata()];
+        let existing = [DataDir::at(data_dir).member().metadata(), data_dir.metadata()];
         let mut owners = existing.iter().flatten().map(Ownership::of);
         let owner = owners.find(|owner| geteuid().is_root() && owner.uid != 0);
         let mut new = NewDir {
@@ -74,7 +74,7 @@ impl NewDir {
             // Another process may have just created it, for example for another member's WAL next to it.
             new.make(data_dir).or_else(|error| if data_dir.is_dir() { Ok(()) } else { Err(error) })?;
         }
-        let member_dir = data_dir.join("member");
+        let member_dir = DataDir::at(data_dir).member();
         if !is_vacant(&member_dir, wal_dir) {
             new.make(&member_dir)?;
         } else if let Some(owner) = owner {
@@ -92,7 +92,7 @@ impl NewDir {
         } else if let Some(owner) = owner {
             check_writable(wal_dir, owner).map_err(|error| failed(wal_dir, error))?;
         }
-        new.make(&member_dir.join("snap"))?;
+        new.make(&member_dir.join(DataDir::SNAP))?;
         Ok(new)
     }
 
@@ -112,7 +112,7 @@ impl NewDir {
 
     /// The directory for databases and snapshot files.
     pub(crate) fn snap_dir(&self) -> PathBuf {
-        self.data_dir.join("member/snap")
+        DataDir::at(&self.data_dir).snap()
     }
 
     /// Syncs the directories and removes the marker.
@@ -123,7 +123,7 @@ impl NewDir {
         if let Some(owner) = self.owner {
             warn_if_refused(self.change_owner(owner))?;
         }
-        let member_dir = self.data_dir.join("member");
+        let member_dir = DataDir::at(&self.data_dir).member();
         let finish = || {
             // The directories are synced before the marker is removed. Otherwise a power cut could leave an
             // incomplete directory that looks complete.
@@ -181,7 +181,7 @@ impl Drop for NewDir {
         for file in &self.wal_files() {
             drop(fs::remove_file(file));
         }
-        let member_dir = self.data_dir.join("member");
+        let member_dir = DataDir::at(&self.data_dir).member();
         let is_inside = |dir: &&PathBuf| dir.starts_with(&member_dir) && **dir != member_dir;
         let mut inside = self.made.iter().rev().chain(&self.wal_parents).filter(is_inside);
         // If anything cannot be removed, the marker stays, and flags the directory as incomplete.
@@ -206,8 +206,8 @@ pub(crate) fn is_vacant(dir: &Path, wal_dir: &Path) -> bool {
             || real_wal_dir.is_some() && path.canonicalize().ok() == real_wal_dir
             || [Marker::Wiped, Marker::OnDatastore, Marker::FromEtcd, Marker::Restored]
                 .iter()
-                .any(|marker| path == marker.path(&dir.join("snap")))
-            || name == "member" && !dir.ends_with("member") && is_vacant(&path, wal_dir)
+                .any(|marker| path == marker.path(&dir.join(DataDir::SNAP)))
+            || name == DataDir::MEMBER && !dir.ends_with(DataDir::MEMBER) && is_vacant(&path, wal_dir)
     };
     fs::read_dir(dir).is_ok_and(|mut entries| entries.all(|entry| entry.is_ok_and(is_expected)))
 }
@@ -232,7 +232,7 @@ pub(crate) fn can_take_wal(path: &Path) -> bool {
 /// # Errors
 /// When it is still being created, or its creation was interrupted.
 pub fn ensure_complete(data_dir: &Path) -> Result<(), DatadirError> {
-    let Ok(mark) = File::open(data_dir.join("member").join(MARK)) else { return Ok(()) };
+    let Ok(mark) = File::open(DataDir::at(data_dir).member().join(MARK)) else { return Ok(()) };
     let data_dir = data_dir.to_owned();
     Err(match flock(&mark, FlockOperation::NonBlockingLockShared) {
         Err(Errno::WOULDBLOCK) => DatadirError::BeingCreated { data_dir },

@@ -4,6 +4,7 @@ use crate::{
     Database, DatadirError, EngineDir, EngineOptions, FileEngine, Opened, altered::Altered,
     altered::Progress, ensure_complete, old_export::has_content,
 };
+use oxetcd_fs::DataDir;
 use oxetcd_machine::meta;
 use oxetcd_storage::{Buffer, Engine};
 use oxetcd_storage_bolt::{Error, Reader};
@@ -33,7 +34,7 @@ impl Offline {
     /// When the data is missing, locked or damaged.
     pub fn locate(data_dir: &Path, wait: Duration) -> Result<Self, DatadirError> {
         let data = Offline::locate_with(data_dir, wait, EngineDir::open_latest)?;
-        let snap_dir = data_dir.join("member/snap");
+        let snap_dir = DataDir::at(data_dir).snap();
         // Rewriting an engine that has lost data would destroy what is left of it.
         if EngineDir::found_in(&snap_dir).is_some() {
             let applied = meta::applied_in(&*data.open_engine(wait)?)?.index;
@@ -69,8 +70,8 @@ impl Offline {
         open: fn(&EngineDir) -> Result<Opened, DatadirError>,
     ) -> Result<Self, DatadirError> {
         ensure_complete(data_dir)?;
-        let snap_dir = data_dir.join("member/snap");
-        let file = snap_dir.join("db");
+        let snap_dir = DataDir::at(data_dir).snap();
+        let file = snap_dir.join(DataDir::DATABASE);
         // The newest data may be on a volume that is not mounted.
         if file.is_symlink() && !file.exists() {
             return Err(DatadirError::DanglingLink { path: file });

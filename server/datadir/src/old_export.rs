@@ -7,7 +7,7 @@
 //! the engine.
 
 use crate::{Database, DatadirError, EngineDir, replace_file};
-use oxetcd_fs::{FileAccess, is_mount_point, sync_name};
+use oxetcd_fs::{DataDir, FileAccess, is_mount_point, sync_name};
 use oxetcd_machine::meta;
 use oxetcd_storage::Engine;
 use std::{
@@ -34,7 +34,7 @@ impl OldExport {
         if home.is_in_place() || home.is_volatile() {
             return Ok(None);
         }
-        let path = home.snap_dir().join("db");
+        let path = home.snap_dir().join(DataDir::DATABASE);
         let Some(metadata) = path.metadata().ok().filter(Metadata::is_file) else { return Ok(None) };
         if metadata.len() == 0 {
             return Ok(Some(OldExport { path, metadata, database: None }));

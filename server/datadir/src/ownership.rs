@@ -9,7 +9,7 @@
 //!    data. That undoes the caller's umask, and covers systems where the first step is not possible.
 
 use crate::{OwnershipError, engine::directory_engines};
-use oxetcd_fs::{Ownership, without_digits};
+use oxetcd_fs::{DataDir, Ownership, without_digits};
 use rustix::process::geteuid;
 use std::{
     collections::BTreeMap,
@@ -29,7 +29,7 @@ const SET_GROUP_ID: u32 = 0o2000;
 /// When root fails to restore a file's owner; a refusal is only logged. Other users cannot change owners, and
 /// preserve only group and mode.
 pub fn keep_ownership<T>(data_dir: &Path, work: impl FnOnce() -> T) -> Result<T, OwnershipError> {
-    let snap_dir = data_dir.join("member/snap");
+    let snap_dir = DataDir::at(data_dir).snap();
     let before: BTreeMap<PathBuf, Metadata> = data_files(&snap_dir).into_iter().collect();
     let Some(default) = default_permissions(&snap_dir, &before) else { return Ok(work()) };
     let done = as_user(default, work);
@@ -89,7 +89,7 @@ pub(crate) fn change_owner(path: &Path, depth: Depth, owner: Ownership) -> Resul
 
 /// For files without a predecessor: the owner of the data, and the mode of `db`.
 fn default_permissions(snap_dir: &Path, files: &BTreeMap<PathBuf, Metadata>) -> Option<Ownership> {
-    let database = snap_dir.join("db").metadata().ok().map(|metadata| Ownership::of(&metadata));
+    let database = snap_dir.join(DataDir::DATABASE).metadata().ok().map(|metadata| Ownership::of(&metadata));
     let lock = files.iter().find(|(path, _)| path.ends_with("lock")).map(|(_, lock)| Ownership::of(lock));
     let owner = lock.or(database)?;
     let private = if owner.mode & GROUP_WRITE == 0 { 0o600 } else { 0o660 };
@@ -102,7 +102,7 @@ fn data_files(snap_dir: &Path) -> Vec<(PathBuf, Metadata)> {
     for entry in fs::read_dir(snap_dir).into_iter().flatten().flatten() {
         let name = entry.file_name();
         let stem = name.to_str().and_then(|name| name.split('.').next()).unwrap_or_default();
-        if name == "db" || directory_engines().contains(&stem) {
+        if name == DataDir::DATABASE || directory_engines().contains(&stem) {
             let path = entry.path();
             walk(
                 if path.is_symlink() { path.canonicalize().unwrap_or(path) } else { path },

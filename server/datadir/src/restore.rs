@@ -14,6 +14,7 @@ use crate::{
     new_dir::{NewDir, can_take_wal, is_vacant},
     new_log::InitialCluster,
 };
+use oxetcd_fs::DataDir;
 use oxetcd_machine::{
     Member, V2Records,
     meta::{CHECKPOINT_TERM, Notes},
@@ -111,7 +112,7 @@ impl Restore {
             bump::by(&self.snapshot, reader, &mut altered, self.bump_revision)?;
         }
         match self.backend.as_deref().filter(|name| *name != crate::engine::BOLT) {
-            None => altered.write_to(&snap_dir.join("db"), progress)?,
+            None => altered.write_to(&snap_dir.join(DataDir::DATABASE), progress)?,
             Some(name) => {
                 let home = EngineDir::for_engine(name, snap_dir, EngineOptions { max_bytes: None })?;
                 if home.is_volatile() {

@@ -7,6 +7,7 @@ use oxetcd_consensus::{
     internal::WalEntries,
     raftpb::{ConfChange, ConfChangeType, Entry, EntryType},
 };
+use oxetcd_fs::DataDir;
 use prost::Message;
 use std::{
     io,
@@ -46,7 +47,7 @@ impl Survivor {
     /// # Errors
     /// When the WAL is missing, locked or damaged.
     pub fn from_wal(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Self, DatadirError> {
-        let wal_dir = wal_dir.map_or_else(|| data_dir.join("member/wal"), Path::to_owned);
+        let wal_dir = DataDir::at(data_dir).wal(wal_dir);
         let written =
             written(&wal_dir).map_err(|source| DatadirError::ListWal { path: wal_dir.clone(), source })?;
         let replay =

@@ -8,6 +8,7 @@ use crate::{
     members::{Membership, RaftFiles},
 };
 use oxetcd_consensus::{OsDisk, Replay, internal::WalEntries};
+use oxetcd_fs::DataDir;
 use oxetcd_machine::{v2_is_for_tree, v2_request};
 use oxetcd_v2::Tree;
 use std::{
@@ -36,11 +37,11 @@ pub fn load_v2_tree(data_dir: &Path, wal_dir: Option<&Path>) -> Result<(Tree, us
         let request = data.as_ref().and_then(v2_request);
         unconfirmed += usize::from(request.is_some_and(|request| WRITES.contains(&request.method())));
     }
-    Ok((until(&replay, &data_dir.join("member/snap"), &wal_dir, last)?, unconfirmed))
+    Ok((until(&replay, &DataDir::at(data_dir).snap(), &wal_dir, last)?, unconfirmed))
 }
 
 fn read_log(data_dir: &Path, wal_dir: Option<&Path>) -> Result<(PathBuf, Replay, WalEntries), DatadirError> {
-    let wal_dir = wal_dir.map_or_else(|| data_dir.join("member/wal"), Path::to_owned);
+    let wal_dir = DataDir::at(data_dir).wal(wal_dir);
     if let Err(source) = wal_dir.metadata() {
         return Err(DatadirError::Stat { path: wal_dir, source });
     }

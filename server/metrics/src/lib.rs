@@ -16,8 +16,6 @@
 
 mod absent;
 mod appends;
-mod archive;
-mod autopilot;
 mod disk;
 mod grpc;
 mod health;
@@ -42,8 +40,6 @@ mod traces;
 
 pub use absent::ABSENT;
 pub use appends::{AppendStats, Rate};
-pub use archive::ArchiveMetrics;
-pub use autopilot::AutopilotMetrics;
 pub use disk::DiskMetrics;
 pub use grpc::{GrpcMethod, GrpcMetrics};
 pub use health::HealthMetrics;
@@ -56,13 +52,13 @@ pub use oxetcd_config::MetricsLevel;
 pub use prefix::PrefixMetrics;
 pub use queues::OverloadMetrics;
 pub use queues::{QueueMetrics, Refused};
+pub use registrar::Registrar;
 pub use server::ServerMetrics;
 pub use store::StoreMetrics;
 
 use parking_lot::Mutex;
 use process::ProcessMetrics;
 use prometheus::{IntCounter, IntCounterVec, Registry};
-use registrar::Registrar;
 use std::{
     fmt,
     sync::{Arc, OnceLock},
@@ -97,10 +93,6 @@ pub struct Metrics {
     pub queues: QueueMetrics,
     /// The limits of users and prefixes.
     pub limits: LimitMetrics,
-    /// Continuous backups.
-    pub archive: ArchiveMetrics,
-    /// Autopilot.
-    pub autopilot: AutopilotMetrics,
     /// Append statistics, for the v2 API only.
     pub appends: AppendStats,
     /// Requests dropped from the audit log.
@@ -145,8 +137,6 @@ impl Metrics {
             grpc: GrpcMetrics::new(&registrar, level),
             queues: QueueMetrics::new(&registrar),
             limits: LimitMetrics::new(&registrar),
-            archive: ArchiveMetrics::new(&registrar),
-            autopilot: AutopilotMetrics::new(&registrar),
             traces: Traces::default(),
             appends: AppendStats::default(),
             audit_dropped: registrar.counter(
@@ -159,6 +149,11 @@ impl Metrics {
             samplers: Mutex::new(Vec::new()),
             registry,
         })
+    }
+
+    /// Creates the metrics of an extra.
+    pub fn registrar(&self) -> Registrar<'_> {
+        Registrar(&self.registry)
     }
 
     /// Enables per-prefix metrics. Only the first call with prefixes has an effect.

@@ -8,7 +8,7 @@ use prometheus::{
 };
 
 /// Creates metrics in one registry.
-pub(super) struct Registrar<'a>(pub(super) &'a Registry);
+pub struct Registrar<'a>(pub(super) &'a Registry);
 
 const VALID: &str = "metric names and labels here are constants in the form that Prometheus asks for";
 const UNIQUE: &str = "each metric here is registered once";
@@ -20,20 +20,23 @@ impl Registrar<'_> {
         metric
     }
 
-    pub(super) fn counter(&self, name: &str, help: &str) -> IntCounter {
+    /// A counter.
+    pub fn counter(&self, name: &str, help: &str) -> IntCounter {
         self.add(IntCounter::new(name, help))
     }
 
-    pub(super) fn counters(&self, name: &str, help: &str, labels: &[&str]) -> IntCounterVec {
+    /// Counters that differ by their labels.
+    pub fn counters(&self, name: &str, help: &str, labels: &[&str]) -> IntCounterVec {
         self.add(IntCounterVec::new(Opts::new(name, help), labels))
     }
 
-    pub(super) fn gauge(&self, name: &str, help: &str) -> IntGauge {
+    /// A gauge.
+    pub fn gauge(&self, name: &str, help: &str) -> IntGauge {
         self.add(IntGauge::new(name, help))
     }
 
     /// A floating-point gauge, also for values beyond 63 bits.
-    pub(super) fn float_gauge(&self, name: &str, help: &str) -> Gauge {
+    pub fn float_gauge(&self, name: &str, help: &str) -> Gauge {
         self.add(Gauge::new(name, help))
     }
 
@@ -42,7 +45,8 @@ impl Registrar<'_> {
         self.add(prometheus::Counter::new(name, help))
     }
 
-    pub(super) fn gauges(&self, name: &str, help: &str, labels: &[&str]) -> IntGaugeVec {
+    /// Gauges that differ by their labels.
+    pub fn gauges(&self, name: &str, help: &str, labels: &[&str]) -> IntGaugeVec {
         self.add(IntGaugeVec::new(Opts::new(name, help), labels))
     }
 

@@ -1,5 +1,5 @@
-//! The contract between a member and its replicated log, which is [raft](crate::raft_log) or
-//! [an external database](crate::datastore_log).
+//! The contract between a member and its replicated log, which is raft, unless an extra brings an
+//! [`OpenedLog`](crate::OpenedLog) of its own.
 //!
 //! ```text
 //!   requests ──> LogClient ── Log ──> the log's thread ── Sink ──> apply loop, health, peers
@@ -7,11 +7,11 @@
 //!                    └── fate of proposals and reads
 //! ```
 //!
-//! The member calls the [`Log`]. The log settles each call with the
-//! [`LogClient`](crate::log_client::LogClient), where its caller waits, and delivers the committed entries to
+//! The member calls the [`Log`]. The log settles each call with the `LogClient`, where its caller
+//! waits, and delivers the committed entries to
 //! the [`Sink`].
 
-pub(crate) use crate::protocol::{DecidedChange, Entry, Payload};
+pub use crate::protocol::{DecidedChange, Entry, Payload};
 
 use crate::FatalError;
 use arc_swap::Guard;
@@ -24,26 +24,26 @@ use tokio::sync::oneshot;
 
 /// The rules of membership that differ between clusters. Startup sets them together with the log.
 #[derive(Clone, Copy)]
-pub(crate) struct ClusterRules {
+pub struct ClusterRules {
     /// Whether a majority of the listed voters commits entries and elects leaders. Otherwise a leader needs
     /// no other member, each member adds itself to the list, and the list may name members that are gone.
-    pub(crate) has_quorum: bool,
+    pub has_quorum: bool,
     /// Whether official members of etcd may share the log, or run on its files later. It must then get no
     /// entry that they cannot apply.
-    pub(crate) admits_etcd: bool,
+    pub admits_etcd: bool,
 }
 
 /// A request for a confirmation of the leader.
-pub(crate) struct Read {
+pub struct Read {
     /// Sending on it lets the read proceed; dropping it fails the read.
-    pub(crate) waiter: oneshot::Sender<()>,
+    pub waiter: oneshot::Sender<()>,
     /// Whether it also waits until the committed entries are applied.
-    pub(crate) needs_state: bool,
+    pub needs_state: bool,
 }
 
 /// When [`Log::checkpoint`] takes effect.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum CheckpointTime {
+pub enum CheckpointTime {
     /// When the log has grown enough.
     WhenDue,
     /// In this call, so that a restart replays none of the applied entries.
@@ -52,7 +52,7 @@ pub(crate) enum CheckpointTime {
 
 /// The log has stopped, and did not accept the proposal.
 #[derive(Debug)]
-pub(crate) struct Stopped;
+pub struct Stopped;
 
 /// Puts the proposals of all members into one order, and delivers it to each member's [`Sink`].
 ///
@@ -67,7 +67,7 @@ pub(crate) struct Stopped;
 ///   term, an empty one if need be: the member takes over the leases when it has applied that.
 ///
 /// Only [`Log::checkpoint`] may block.
-pub(crate) trait Log: Send + Sync {
+pub trait Log: Send + Sync {
     /// Proposes `data` for the waiter `id`. With a `term`, it must not be appended unless this member leads
     /// in that term.
     ///
@@ -111,7 +111,7 @@ pub(crate) trait Log: Send + Sync {
 }
 
 /// The rest of the member, as its [`Log`] sees it. Only the views and the storing of a refusal block.
-pub(crate) trait Sink: Send + Sync {
+pub trait Sink: Send + Sync {
     /// Queues committed entries for the apply loop. Calls must be in log order. Fails if the apply loop has
     /// stopped.
     fn commit(&self, committed: Committed) -> Result<(), FatalError>;
@@ -140,10 +140,10 @@ pub(crate) trait Sink: Send + Sync {
 }
 
 /// See [`Sink::view`].
-pub(crate) type View = Box<dyn Deref<Target = Export>>;
+pub type View = Box<dyn Deref<Target = Export>>;
 
 /// The next part of the log.
-pub(crate) enum Committed {
+pub enum Committed {
     /// At least one entry, in order.
     Entries(Vec<Entry>),
     /// Replaces entries that the log no longer has.
@@ -151,19 +151,26 @@ pub(crate) enum Committed {
 }
 
 /// Another member's state, whose files are durable in the data directory.
-pub(crate) struct Snapshot {
-    pub(crate) index: u64,
-    pub(crate) term: u64,
+pub struct Snapshot {
+    /// The index of the last entry that it covers.
+    pub index: u64,
+    /// The term of that entry.
+    pub term: u64,
     /// As in [`DecidedChange`].
-    pub(crate) conf_state: Option<Vec<u8>>,
+    pub conf_state: Option<Vec<u8>>,
 }
 
 /// See [`Sink::report`].
-pub(crate) enum Event {
+pub enum Event {
     /// The term has risen.
     Term(u64),
     /// The leader has changed; 0 for none.
-    Leader { leader: u64, term: u64 },
+    Leader {
+        /// The new leader.
+        leader: u64,
+        /// Its term.
+        term: u64,
+    },
     /// The raft loop has finished a piece of work, or a round. An idle one does so at every heartbeat
     /// interval.
     Progress,
@@ -185,7 +192,6 @@ pub(crate) enum Event {
 
 /// How far the log is replicated, as one member sees it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Replication {
     /// The reporting member.
     pub id: u64,
@@ -197,7 +203,6 @@ pub struct Replication {
 
 /// The leader's view of one member's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct MemberProgress {
     /// The member.
     pub id: u64,

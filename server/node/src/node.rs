@@ -6,7 +6,6 @@ use crate::{
     handles::{Clients, Cluster, Estimates, Keys, Leases, Maintenance, Users, V2, Watches},
     log_client::{Progress, RequestLimits},
     startup::Components,
-    timeline::Times,
 };
 use oxetcd_admission::Memory;
 use oxetcd_metrics::Metrics;
@@ -49,7 +48,7 @@ impl Node {
     /// Lists and changes the members and the cluster version.
     pub fn cluster(&self) -> Cluster<'_> {
         let Components { authorizer, cluster, database, health, log, .. } = &*self.0;
-        Cluster { authorizer, cluster, database, health, log, autopilot: self.0.autopilot.as_deref() }
+        Cluster { authorizer, cluster, database, health, log }
     }
 
     /// Alarms, status, hashes, snapshots and other operations on this member.
@@ -76,17 +75,6 @@ impl Node {
             first_write: self.0.first_v2_write,
             logins: self.0.authorizer.logins(),
         }
-    }
-
-    /// The revision at the Unix time `at_ms`, and the times of `revisions`, for any authenticated caller.
-    pub async fn times(
-        &self,
-        context: &Context,
-        at_ms: Option<i64>,
-        revisions: &[i64],
-    ) -> Result<Times, Error> {
-        context.require_user(&self.0.authorizer).await?;
-        Ok(self.0.timeline.times(at_ms, revisions).await)
     }
 
     /// This member's id.

@@ -1,4 +1,4 @@
-//! What the console needs beyond the JSON gateway: calls as the user of a client certificate, and refusals
+//! What a page such as the console needs beyond the JSON gateway: calls as the user of a client certificate, and refusals
 //! that leave the login of a reverse proxy intact.
 //!
 //! The gateway refuses certificates that name a user, and gRPC accepts them. A browser can send a gRPC
@@ -6,7 +6,7 @@
 //! path, with a gRPC content type.
 //!
 //! Invariant: such a call grants no additional access. It has the same path, checks and credentials as the
-//! call in protobuf.
+//! call in protobuf. This code decides who a caller is, so it belongs to the core.
 
 use http::{HeaderName, HeaderValue, Method, Request, Response, StatusCode, header};
 use oxetcd_tls::Identity;
@@ -23,14 +23,14 @@ fn certificate_user<B>(request: &Request<B>) -> Option<&str> {
     request.extensions().get::<Arc<Identity>>()?.common_name.as_deref()
 }
 
-/// The request's path, except that a browser which opens `/` is sent to the console. Other clients get etcd's
-/// 404 there.
-pub(super) fn console_path<B>(request: &Request<B>) -> &str {
+/// Whether the request is for `page` or a path below it. A browser that opens `/` is sent to a page too. Other
+/// clients get etcd's 404 there.
+pub(super) fn asks_for<B>(request: &Request<B>, page: &str) -> bool {
     let is_html = |value: &HeaderValue| value.to_str().is_ok_and(|types| types.contains("text/html"));
     let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
     match request.uri().path() {
-        "/" if is_read && request.headers().get_all(header::ACCEPT).iter().any(is_html) => "/console",
-        path => path,
+        "/" => is_read && request.headers().get_all(header::ACCEPT).iter().any(is_html),
+        path => path.strip_prefix(page).is_some_and(|rest| rest.is_empty() || rest.starts_with('/')),
     }
 }
 
@@ -45,7 +45,8 @@ pub(super) fn is_json_call<B>(request: &Request<B>) -> bool {
 /// Adapts the responses to the console's requests, and leaves all others as they are.
 pub(super) fn adapter<B, R>(request: &Request<B>) -> impl FnOnce(Response<R>) -> Response<R> + use<B, R> {
     let is_console = request.headers().contains_key(CONSOLE);
-    let user = certificate_user(request).filter(|_| is_console).and_then(|name| {
+    let user = if is_console { certificate_user(request) } else { None };
+    let user = user.and_then(|name| {
         HeaderValue::try_from(name.bytes().map(|byte| format!("%{byte:02X}")).collect::<String>()).ok()
     });
     move |mut response| {

@@ -1,6 +1,6 @@
 //! `/debug/vars`: the member's position in the raft log. etcd adds Go runtime statistics.
 
-use super::{Text, context};
+use super::Text;
 use http::{Method, Request, StatusCode};
 use http_body_util::{BodyExt, Limited};
 use oxetcd_config::shown_arguments;
@@ -78,7 +78,9 @@ pub(super) async fn log_level(member: &Node, request: Request<Drained>) -> Text 
         return bad("error reading body".to_owned());
     };
     // Authorizes after reading the body, which a client could delay until after it has lost its permission.
-    if let Err(error) = member.users().require_admin(&context(&Request::from_parts(head, ()))).await {
+    if let Err(error) =
+        member.users().require_admin(&oxetcd_node::Context::of(&Request::from_parts(head, ()))).await
+    {
         return Text::error(StatusCode::FORBIDDEN, error.to_string());
     }
     let level = match serde_json::from_slice::<LevelRequest>(&body.to_bytes()) {

@@ -7,28 +7,17 @@
 use super::Text;
 use http::StatusCode;
 use oxetcd_api::etcdserverpb::AlarmType;
-use oxetcd_gotext::url::unescape_query;
-use oxetcd_node::{Error, Node, Unreached};
-use std::{fmt::Write, io, time::Duration};
+use oxetcd_node::{Error, Node, extra::Extra};
+use oxetcd_transport::server::parameters;
+use std::{fmt::Write, io, sync::Arc, time::Duration};
 use tokio::time::{Instant, timeout_at};
 
 const LIVEZ: &[&str] = &["serializable_read"];
 /// Timeout for all checks of a probe together, so that it fails before its caller times out.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(4);
-const READYZ: &[&str] =
-    &["data_corruption", "serializable_read", "linearizable_read", "non_learner", REACHED];
-/// The check that only members with autopilot have. It passes once this member and the voters that have
-/// dialed it at its listed peer URLs make a quorum, so a cluster's only member always passes.
-const REACHED: &str = "reached_by_peers";
+const READYZ: &[&str] = &["data_corruption", "serializable_read", "linearizable_read", "non_learner"];
 
-/// The decoded values of the query parameter `name`. As in Go, pairs with a `;` or an invalid escape are
-/// skipped.
-pub(super) fn parameters<'a>(query: &'a str, name: &'a str) -> impl Iterator<Item = String> {
-    query.split('&').filter(|pair| !pair.contains(';')).filter_map(move |pair| {
-        let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
-        unescape_query(value).ok().filter(|_| unescape_query(key).is_ok_and(|key| key == name))
-    })
-}
+type Extras = [Arc<dyn Extra>];
 
 /// Serves `/health`.
 pub(crate) async fn health(member: &Node, query: &str) -> Text {
@@ -74,13 +63,13 @@ enum CheckError {
     Timeout,
     #[error(transparent)]
     Read(#[from] Error),
-    #[error(transparent)]
-    Unreached(#[from] Unreached),
+    #[error("{0}")]
+    Extra(String),
     #[error(transparent)]
     Files(#[from] io::Error),
 }
 
-async fn check(member: &Node, name: &str) -> Result<(), CheckError> {
+async fn check(member: &Node, extras: &Extras, name: &str) -> Result<(), CheckError> {
     let maintenance = member.maintenance();
     let is_corrupt = || maintenance.alarms().iter().any(|alarm| alarm.alarm() == AlarmType::Corrupt);
     match name {
@@ -90,8 +79,10 @@ async fn check(member: &Node, name: &str) -> Result<(), CheckError> {
         "serializable_read" => Ok(maintenance.check_health(false).await?),
         "linearizable_read" => Ok(maintenance.check_health(true).await?),
         "non_learner" if member.is_learner() => Err(CheckError::Learner),
-        REACHED => Ok(member.cluster().check_reached()?),
-        _ => Ok(()),
+        _ => {
+            let own = extras.iter().filter_map(|extra| extra.readiness()).find(|(own, _)| *own == name);
+            own.map_or(Ok(()), |(_, outcome)| outcome.map_err(CheckError::Extra))
+        }
     }
 }
 
@@ -103,23 +94,23 @@ struct Probe {
 }
 
 impl Probe {
-    fn checks_of(&self, member: &Node) -> Vec<&'static str> {
-        self.checks
-            .iter()
-            .copied()
-            .filter(|name| *name != REACHED || member.cluster().has_autopilot())
-            .collect()
+    fn checks_of(&self, extras: &Extras) -> Vec<&'static str> {
+        let mut names = self.checks.to_vec();
+        if self.kind == "readyz" {
+            names.extend(extras.iter().filter_map(|extra| extra.readiness()).map(|(name, _)| name));
+        }
+        names
     }
 }
 
 const PROBES: &[Probe] = &[Probe { kind: "livez", checks: LIVEZ }, Probe { kind: "readyz", checks: READYZ }];
 
 /// Runs every check once, so that `/metrics` shows real results before the first probe request.
-pub(crate) async fn check_all(member: &Node) {
+pub(crate) async fn check_all(member: &Node, extras: &Extras) {
     let deadline = Instant::now() + PROBE_TIMEOUT;
     for probe in PROBES {
-        for name in probe.checks_of(member) {
-            let good = matches!(timeout_at(deadline, check(member, name)).await, Ok(Ok(())));
+        for name in probe.checks_of(extras) {
+            let good = matches!(timeout_at(deadline, check(member, extras, name)).await, Ok(Ok(())));
             member.metrics().health.found(probe.kind, name, good);
         }
     }
@@ -127,13 +118,19 @@ pub(crate) async fn check_all(member: &Node) {
 
 /// Serves `/livez` and `/readyz`, all their checks but the excluded ones, and the paths of single checks,
 /// such as `/readyz/linearizable_read`. `None` for any other path.
-pub(crate) async fn probe(member: &Node, path: &str, query: &str, get: bool) -> Option<Text> {
+pub(crate) async fn probe(
+    member: &Node,
+    extras: &Extras,
+    path: &str,
+    query: &str,
+    get: bool,
+) -> Option<Text> {
     let (kind, single) = match path.strip_prefix('/')?.split_once('/') {
         Some((kind, single)) => (kind, Some(single)),
         None => (&path[1..], None),
     };
     let probe = PROBES.iter().find(|probe| probe.kind == kind)?;
-    let mut wanted = probe.checks_of(member);
+    let mut wanted = probe.checks_of(extras);
     match single {
         Some(single) => wanted.retain(|check| *check == single),
         None => wanted.retain(|check| !parameters(query, "exclude").any(|excluded| excluded == *check)),
@@ -145,15 +142,16 @@ pub(crate) async fn probe(member: &Node, path: &str, query: &str, get: bool) -> 
         return Some(Text::method_not_allowed("GET"));
     }
     let verbose = parameters(query, "verbose").next().is_some();
-    Some(report(member, probe.kind, &wanted, verbose).await)
+    Some(report(member, extras, probe.kind, &wanted, verbose).await)
 }
 
-async fn report(member: &Node, kind: &str, names: &[&str], verbose: bool) -> Text {
+async fn report(member: &Node, extras: &Extras, kind: &str, names: &[&str], verbose: bool) -> Text {
     let mut lines = String::new();
     let mut failed = false;
     let deadline = Instant::now() + PROBE_TIMEOUT;
     for name in names {
-        let outcome = timeout_at(deadline, check(member, name)).await.unwrap_or(Err(CheckError::Timeout));
+        let outcome =
+            timeout_at(deadline, check(member, extras, name)).await.unwrap_or(Err(CheckError::Timeout));
         member.metrics().health.checked(kind, name, outcome.is_ok());
         // Writing to a string does not fail.
         let _ = match outcome {
@@ -170,15 +168,4 @@ async fn report(member: &Node, kind: &str, names: &[&str], verbose: bool) -> Tex
     }
     let body = if verbose { lines + "ok\n" } else { "ok\n".to_owned() };
     Text::ok(body).nosniff()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::parameters;
-
-    #[test]
-    fn query_parameters_are_decoded_as_in_go() {
-        let query = "exclude=data%5Fcorruption&%65xclude=a+b&exclude=%zz&exclude=a;b&other=c&exclude";
-        assert_eq!(parameters(query, "exclude").collect::<Vec<_>>(), ["data_corruption", "a b", ""]);
-    }
 }

@@ -3,20 +3,15 @@
 //! The routes depend on the listener. The metrics listener may be open to more people than the client
 //! listener, so it exposes less.
 
-mod autopilot;
 mod debug;
-mod decode;
 mod guard;
 mod health;
 mod leases;
-pub(crate) mod passwordless;
 mod peer;
 mod peer_certificate;
 mod promote;
 mod raft;
 mod restore;
-mod text;
-pub(crate) mod timeline;
 mod waiting;
 
 use crate::audit::audited;
@@ -24,21 +19,20 @@ use http::{Method, StatusCode};
 use hyper::{Request, body::Incoming};
 use oxetcd_config::Config;
 use oxetcd_node::{
-    Context, Credentials, Error, Node,
-    peer_routes::{AUTOPILOT, LEASE_RENEW, LEASE_TIME_TO_LIVE, MEMBER_REPORT},
+    Context, Error, Node, RunningNode,
+    extra::{Audience, Extra, Route},
+    peer_routes::{LEASE_RENEW, LEASE_TIME_TO_LIVE, MEMBER_REPORT},
 };
 use oxetcd_services::Audit;
 use oxetcd_sharing::report;
-use oxetcd_transport::server::{Account, Drained, Handler, Policy, Remote, ResponseFuture, boxed};
+use oxetcd_transport::server::{Account, Drained, Handler, Policy, Remote, ResponseFuture, Text, boxed};
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 
-pub(crate) use decode::Decode;
 pub(crate) use guard::Access;
 pub(crate) use health::check_all;
 pub(crate) use peer_certificate::PeerCertificates;
 pub(crate) use raft::PeerHttp;
-pub(crate) use text::Text;
 pub(crate) use waiting::{Wait, WaitingHttp};
 
 /// The purpose of a listener.
@@ -61,11 +55,29 @@ pub(crate) struct Http {
     /// Selects the routes.
     role: Role,
     pub(crate) audit: Option<Arc<Audit>>,
+    extras: Arc<[Arc<dyn Extra>]>,
+    /// The routes of the extras, for all listeners.
+    routes: Vec<Route>,
 }
 
 impl Http {
-    pub(crate) fn new(config: &Config, member: &Node, role: Role, audit: Option<Arc<Audit>>) -> Http {
-        Http { member: member.clone(), access: Access::of(config), role, audit }
+    pub(crate) fn new(config: &Config, running: &RunningNode, role: Role, audit: Option<Arc<Audit>>) -> Http {
+        let extras = running.extras().clone();
+        let routes = extras.iter().cloned().flat_map(Extra::routes).collect();
+        Http { member: running.node(), access: Access::of(config), role, audit, extras, routes }
+    }
+
+    pub(crate) fn routes_for(&self, audience: Audience) -> impl Iterator<Item = &Route> {
+        self.routes.iter().filter(move |route| route.audience == audience)
+    }
+
+    pub(crate) fn route_of(&self, audience: Audience, path: &str) -> Option<&Route> {
+        self.routes_for(audience).find(|route| route.path == path)
+    }
+
+    /// Why an extra wants clients to use another member.
+    pub(crate) fn refusal(&self) -> Option<&'static str> {
+        self.extras.iter().find_map(|extra| extra.refuses_clients())
     }
 
     /// Handles one request, and audits it unless it only reads.
@@ -74,11 +86,16 @@ impl Http {
         request: Request<Drained>,
         remote: Remote,
     ) -> http::Response<tonic::body::Body> {
-        // Lease requests are audited by the member that forwards them, autopilot logs its own actions, and a
-        // report only reads.
+        let path = request.uri().path();
+        if self.role == Role::Peer
+            && let Some(route) = self.route_of(Audience::Peers, path)
+        {
+            return route.answer(request).await.into_response();
+        }
+        // Lease requests are audited by the member that forwards them, and a report only reads.
         let is_exempt =
-            [LEASE_RENEW, LEASE_TIME_TO_LIVE, AUTOPILOT, MEMBER_REPORT].contains(&request.uri().path());
-        let audit = self.audit.as_ref().filter(|_| !request.method().is_safe() && !is_exempt);
+            request.method().is_safe() || [LEASE_RENEW, LEASE_TIME_TO_LIVE, MEMBER_REPORT].contains(&path);
+        let audit = if is_exempt { None } else { self.audit.as_ref() };
         audited(audit, request, remote, |request| self.route(request)).await
     }
 
@@ -94,6 +111,9 @@ impl Http {
                     None if request.uri().path() == RAISE => self.raise_version(&request).await,
                     None if request.uri().path() == debug::PATH => {
                         debug::log_level(&self.member, request).await
+                    }
+                    None if let Some(route) = self.route_of(Audience::Clients, request.uri().path()) => {
+                        route.answer(request).await
                     }
                     None => self.client_route(&request).await,
                 };
@@ -111,7 +131,7 @@ impl Http {
             "/health" if get => Some(health::health(&self.member, query).await),
             "/health" => Some(Text::method_not_allowed("GET")),
             "/metrics" => Some(self.metrics(request).await),
-            _ => health::probe(&self.member, path, query, get).await,
+            _ => health::probe(&self.member, &self.extras, path, query, get).await,
         }
     }
 
@@ -134,7 +154,7 @@ impl Http {
         if request.method() != Method::POST {
             return Text::method_not_allowed("POST");
         }
-        match self.member.cluster().raise_version(&context(request)).await {
+        match self.member.cluster().raise_version(&Context::of(request)).await {
             Ok(()) => version(&self.member),
             Err(error @ Error::Auth(_)) => Text::error(StatusCode::FORBIDDEN, error.to_string()),
             Err(error) => Text::error(StatusCode::SERVICE_UNAVAILABLE, error.to_string()),
@@ -150,7 +170,6 @@ impl Http {
             }
             "/version" => version(&self.member),
             "/debug/vars" => debug::vars(&self.member).await,
-            timeline::PATH => timeline::answer(&self.member, request).await,
             report::PATH | report::LIMITS_PATH => self.clients(request).await,
             _ => Text::not_found(),
         }
@@ -159,7 +178,7 @@ impl Http {
     /// Serves the report of this member's clients and limits, or only the caller's limits.
     async fn clients(&self, request: &Request<Drained>) -> Text {
         let clients = self.member.clients();
-        let context = context(request);
+        let context = Context::of(request);
         let query = request.uri().query();
         let report = match request.uri().path() {
             report::PATH => clients.report(&context, query == Some(report::WITH_LARGEST_PREFIX)).await,
@@ -171,10 +190,6 @@ impl Http {
             Err(error) => Text::error(StatusCode::SERVICE_UNAVAILABLE, error.to_string()),
         }
     }
-}
-
-fn context<B>(request: &Request<B>) -> Context {
-    Context::new(Credentials::from_request(request))
 }
 
 /// The route that raises the cluster version.
@@ -193,6 +208,11 @@ fn version(member: &Node) -> Text {
         storage.as_deref().unwrap_or("unknown"),
     );
     Text::ok(body).with_type("application/json")
+}
+
+/// The header by which peers recognize their cluster.
+fn of_cluster(text: Text, member: &Node) -> Text {
+    text.with_header("x-etcd-cluster-id", format_args!("{:x}", member.cluster_id()))
 }
 
 /// A 500 response.

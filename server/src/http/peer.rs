@@ -1,15 +1,15 @@
 //! Plain HTTP endpoints for peers, and tools that act as one: the member list, this member's version, and the
 //! hash of its data. Raft messages are handled by the transport.
 
-use super::{Text, autopilot, internal, leases, promote, version};
+use super::{Text, internal, leases, of_cluster, promote, version};
 use http::{Method, StatusCode};
 use http_body_util::{BodyExt, Limited};
 use hyper::Request;
 use oxetcd_node::{
     Error, Node,
     peer_routes::{
-        AUTOPILOT, GATE_HEADER, LEASE_RENEW, LEASE_TIME_TO_LIVE, MEMBER_REPORT, PROMOTABLE, PROMOTE,
-        V2_FROM_ETCD, V2_SUPPORTED,
+        BUMP_REVISION_HEADER, GATE_HEADER, LEASE_RENEW, LEASE_TIME_TO_LIVE, MEMBER_REPORT, PROMOTABLE,
+        PROMOTE, V2_FROM_ETCD, V2_INDEX_HEADER, V2_SUPPORTED,
     },
 };
 use oxetcd_transport::server::Drained;
@@ -18,7 +18,6 @@ use serde_json::{Map, Value};
 
 /// Request body size limit.
 const BODY_LIMIT_BYTES: usize = 64 << 10;
-const JSON: &str = "application/json";
 
 /// Handles one request on the peer listener.
 pub(crate) async fn answer(member: &Node, request: Request<Drained>) -> Text {
@@ -30,12 +29,10 @@ pub(crate) async fn answer(member: &Node, request: Request<Drained>) -> Text {
         }
         "/version" => version(member),
         // A POST, so that no proxy answers from a cache.
-        MEMBER_REPORT if request.method() == Method::POST => {
-            Text::ok(member.cluster().report()).with_type(JSON)
-        }
+        MEMBER_REPORT if request.method() == Method::POST => Text::json(member.cluster().report()),
         V2_SUPPORTED if get => {
             let body = if member.v2().is_from_etcd() { V2_FROM_ETCD } else { "true" };
-            Text::ok(body).with_v2_index(member.v2().index())
+            Text::ok(body).with_header(V2_INDEX_HEADER, member.v2().index())
         }
         LEASE_RENEW | LEASE_TIME_TO_LIVE => {
             #[cfg(feature = "failpoints")]
@@ -46,7 +43,6 @@ pub(crate) async fn answer(member: &Node, request: Request<Drained>) -> Text {
             .await;
             leases::answer(member, request).await
         }
-        AUTOPILOT => autopilot::answer(member, request).await,
         "/members" => members(member),
         "/downgrade/enabled" => downgrade_enabled(member).await,
         "/members/hashkv" => match hash_kv(member, request).await {
@@ -63,21 +59,22 @@ pub(crate) async fn answer(member: &Node, request: Request<Drained>) -> Text {
 }
 
 fn members(member: &Node) -> Text {
-    match serde_json::to_string(&member.cluster().members()) {
-        Ok(list) => Text::ok(list + "\n")
-            .with_type(JSON)
-            .of_cluster(member.cluster_id())
-            .with_bump_revision(member.maintenance().bump_revision()),
-        Err(error) => internal(error),
+    let list = match serde_json::to_string(&member.cluster().members()) {
+        Ok(list) => of_cluster(Text::json(list + "\n"), member),
+        Err(error) => return internal(error),
+    };
+    match member.maintenance().bump_revision() {
+        Some(revision) => list.with_header(BUMP_REVISION_HEADER, revision),
+        None => list,
     }
 }
 
 async fn downgrade_enabled(member: &Node) -> Text {
-    let id = member.cluster_id();
-    match member.cluster().is_downgrading().await {
-        Ok(enabled) => Text::ok(enabled.to_string()).with_type("text/plain").of_cluster(id),
-        Err(error) => internal(format_args!("failed linearized read: {error}")).of_cluster(id),
-    }
+    let answer = match member.cluster().is_downgrading().await {
+        Ok(enabled) => Text::ok(enabled.to_string()).with_type("text/plain"),
+        Err(error) => internal(format_args!("failed linearized read: {error}")),
+    };
+    of_cluster(answer, member)
 }
 
 /// etcd's JSON omits zero values.
@@ -133,5 +130,5 @@ async fn hash_kv(member: &Node, request: Request<Drained>) -> Result<Text, Text>
         hash_revision: hash.etcd.revision,
     };
     let text = serde_json::to_string(&answer).map_err(internal)?;
-    Ok(Text::ok(text).with_type(JSON).of_cluster(id))
+    Ok(of_cluster(Text::json(text), member))
 }

@@ -1,6 +1,6 @@
 //! Peer routes for a learner's promotion, which a follower forwards to the leader.
 
-use super::{Text, context};
+use super::Text;
 use http::{Request, StatusCode, header};
 use oxetcd_node::{Context, Error, ErrorKind, Node, UserSlot, peer_routes::ID_NOT_FOUND};
 use oxetcd_transport::server::Drained;
@@ -15,7 +15,7 @@ pub(super) async fn promote(member: &Node, id: &str, request: &Request<Drained>)
         Ok(Text::ok(serde_json::to_string(&members).unwrap_or_default() + "\n").with_type("application/json"))
     };
     let (Ok(response) | Err(response)) = promoted.await;
-    response.of_cluster(member.cluster_id())
+    super::of_cluster(response, member)
 }
 
 /// Serves [`PROMOTABLE`](oxetcd_node::peer_routes::PROMOTABLE).
@@ -28,7 +28,7 @@ pub(super) async fn promotable(member: &Node, id: &str) -> Text {
         },
         Err(response) => response,
     };
-    response.of_cluster(member.cluster_id())
+    super::of_cluster(response, member)
 }
 
 /// Builds a context from the request's token alone. The connection's certificate is the follower's, not the
@@ -41,7 +41,7 @@ fn forwarded_token(request: &Request<Drained>) -> Context {
     if let Some(token) = request.headers().get(header::AUTHORIZATION) {
         bare.headers_mut().insert(header::AUTHORIZATION, token.clone());
     }
-    context(&bare)
+    oxetcd_node::Context::of(&bare)
 }
 
 fn parse(id: &str) -> Result<u64, Text> {

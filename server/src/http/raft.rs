@@ -4,7 +4,8 @@ use super::{Http, PeerCertificates, internal, peer_certificate::Verdict};
 use hyper::{Request, Response, body::Incoming};
 use oxetcd_node::{
     RestoreAgreement,
-    peer_routes::{AUTOPILOT, LEASE_RENEW, RESTORE},
+    extra::Audience,
+    peer_routes::{LEASE_RENEW, RESTORE},
 };
 use oxetcd_transport::server::{Account, Drained, Handler, Policy, Remote, ResponseFuture, boxed};
 use std::sync::Arc;
@@ -16,7 +17,7 @@ pub(crate) struct PeerHttp {
     pub(crate) certificates: PeerCertificates,
     /// Present if the member can tell a peer that is restored late what the others have agreed on.
     pub(crate) restore: Option<Arc<RestoreAgreement>>,
-    /// The runtime for all requests except raft messages, lease renewals and autopilot reports, which must
+    /// The runtime for all requests except raft messages, lease renewals and the routes of extras, which must
     /// not queue behind the others.
     pub(crate) workers: Handle,
 }
@@ -65,7 +66,7 @@ impl PeerHttp {
         {
             return super::restore::serve(agreement.clone(), request);
         }
-        if path == LEASE_RENEW || path == AUTOPILOT {
+        if path == LEASE_RENEW || self.http.route_of(Audience::Peers, path).is_some() {
             return self.http.handle(request, remote, None);
         }
         // Dropping the set cancels the request.

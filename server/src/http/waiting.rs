@@ -1,21 +1,22 @@
 //! All routes of a process that waits for its peers before it can run as a member. It is alive, but not ready.
 
 use super::{Access, EXPOSITION, PeerCertificates, Role, Text, peer_certificate::Verdict, restore};
-use http::StatusCode;
+use http::{HeaderMap, StatusCode};
 use hyper::{Request, body::Incoming};
 use oxetcd_metrics::Metrics;
-use oxetcd_node::{
-    PendingMember, RestoreAgreement,
-    peer_routes::{AUTOPILOT, RESTORE},
-};
+use oxetcd_node::{RestoreAgreement, peer_routes::RESTORE};
 use oxetcd_transport::server::{Account, Drained, Handler, Policy, Remote, ResponseFuture, boxed};
 use std::sync::Arc;
+
+/// Answers a peer's request by its path and headers.
+type AnswerPeer = dyn Fn(&str, &HeaderMap) -> Text + Send + Sync;
 
 /// What the process waits for.
 #[derive(Clone)]
 pub(crate) enum Wait {
-    /// Autopilot has yet to bootstrap or join a cluster.
-    Autopilot(Arc<PendingMember>),
+    /// An extra has yet to bootstrap or join a cluster.
+    #[cfg_attr(not(feature = "extras"), allow(dead_code, reason = "only some extras wait"))]
+    Cluster { answer_peer: Arc<AnswerPeer>, reason: Arc<dyn Fn() -> String + Send + Sync> },
     /// The restored members have yet to agree on their revision.
     Restore(Arc<RestoreAgreement>),
 }
@@ -60,17 +61,8 @@ impl WaitingHttp {
             (_, _, Wait::Restore(_)) => {
                 unavailable("waiting for a majority of the restored members".to_owned())
             }
-            (Role::Peer, AUTOPILOT, Wait::Autopilot(pending)) => {
-                Text::ok(pending.report()).with_type("application/json")
-            }
-            (Role::Peer, _, Wait::Autopilot(pending)) => {
-                if let Some(urls) = request.headers().get("x-peerurls").and_then(|urls| urls.to_str().ok()) {
-                    pending.dialed_by(urls);
-                }
-                // Omits the reason, which changes: the dialing peer logs every new error text.
-                unavailable("autopilot waits".to_owned())
-            }
-            (_, _, Wait::Autopilot(pending)) => unavailable(format!("autopilot waits: {}", pending.reason())),
+            (Role::Peer, path, Wait::Cluster { answer_peer, .. }) => answer_peer(path, request.headers()),
+            (_, _, Wait::Cluster { reason, .. }) => unavailable(reason()),
         }
     }
 }

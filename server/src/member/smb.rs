@@ -8,13 +8,12 @@ use std::path::PathBuf;
 
 /// Warns if the member's data is on an SMB share, and returns the directory that is.
 pub(super) fn warn(config: &Config) -> Option<PathBuf> {
-    if config.datastore.endpoint.is_some() {
+    if config.delegated.log.is_some() {
         return None;
     }
     let member = &config.member;
-    let wal_dir = member.wal_dir.clone().unwrap_or_else(|| member.data_dir.join("member/wal"));
-    let dir =
-        [member.data_dir.join("member/snap"), wal_dir].into_iter().find(|dir| oxetcd_fs::is_on_smb(dir))?;
+    let wal_dir = member.wal_path();
+    let dir = [member.dir().snap(), wal_dir].into_iter().find(|dir| oxetcd_fs::is_on_smb(dir))?;
     tracing::warn!(dir = %dir.display(), "the data is on an SMB share, which is not supported; use a local file system or NFS");
     Some(dir)
 }

@@ -11,22 +11,22 @@ use std::sync::Arc;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-/// Resolves when autopilot lets the member open its data, and its addresses are free again.
-pub(super) async fn wait_for_cluster(
-    node: &mut PreparedNode,
+/// Serves `wait` until an extra has `found` this member's cluster. Its addresses are free again afterwards.
+#[cfg_attr(not(feature = "extras"), allow(dead_code, reason = "only some extras wait"))]
+pub(crate) async fn wait_for_cluster<T>(
+    node: &PreparedNode,
     runtime: &MemberRuntime,
     has_own_engine: bool,
-) -> Result<(), Error> {
-    while let Some(pending) = node.pending_member() {
-        // Wrong settings and an address in use fail before the cluster is changed.
-        if !has_own_engine {
-            oxetcd_datadir::validate_engine(&node.config().member.backend).map_err(FatalError::from)?;
-        }
-        check_auth_tokens(node.config())?;
-        let sockets = Sockets::bind(node, &runtime.control).await?;
-        Listeners::start(node, sockets, &Wait::Autopilot(pending)).during(node.wait_for_cluster()).await?;
+    wait: &Wait,
+    found: impl Future<Output = Result<T, FatalError>>,
+) -> Result<T, Error> {
+    // Wrong settings and an address in use fail before the cluster is changed.
+    if !has_own_engine {
+        oxetcd_datadir::validate_engine(&node.config().member.backend).map_err(FatalError::from)?;
     }
-    Ok(())
+    check_auth_tokens(node.config())?;
+    let sockets = Sockets::bind(node, &runtime.control).await?;
+    Ok(Listeners::start(node, sockets, wait).during(found).await?)
 }
 
 /// Lets a restored member agree with its peers on their revision, if it must. Returns it with fresh sockets.

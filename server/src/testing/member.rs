@@ -1,9 +1,8 @@
 //! One member of a test: its ports, its directory, and its current run.
 
 use super::network::{Network, Route, Traffic};
-use crate::{Member, member::MemberRuntime};
+use crate::{Member, config::Config, member::MemberRuntime};
 use futures::future::try_join_all;
-use oxetcd_config::Config;
 use std::{io, sync::Arc};
 use tempfile::TempDir;
 use tokio::sync::watch;

@@ -2,7 +2,6 @@
 
 mod bad_input;
 mod coordination;
-mod decode;
 mod gateway;
 mod gateway_cleanup;
 mod grpc_health;
@@ -12,5 +11,7 @@ mod mutations;
 pub(crate) mod proxies;
 mod sockets;
 mod third_party_client;
+#[cfg(feature = "timeline")]
+#[path = "../../../extras/timeline/tests/server/mod.rs"]
 mod timeline;
 mod websocket;

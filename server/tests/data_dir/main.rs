@@ -6,6 +6,8 @@
 #[path = "../support/mod.rs"]
 mod support;
 
+#[cfg(feature = "diagnosis")]
+#[path = "../../../extras/diagnosis/preflight/tests/server/mod.rs"]
 mod dry_run;
 mod engine_damage;
 mod engines;

@@ -3,6 +3,8 @@
 mod audit;
 mod awaited_lines;
 mod dashboards;
+#[cfg(feature = "diagnosis")]
+#[path = "../../../extras/diagnosis/tests/server/mod.rs"]
 pub(crate) mod doctor;
 mod health;
 mod log;

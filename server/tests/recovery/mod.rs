@@ -1,5 +1,7 @@
 //! Backups, the archive, restores, and members with lost or damaged data.
 
+#[cfg(feature = "archive")]
+#[path = "../../../extras/archive/member/tests/server/mod.rs"]
 mod archive;
 mod backups;
 pub(crate) mod bumped;

@@ -14,7 +14,7 @@ const SPAWNS: [&str; 4] = ["tokio::spawn", "task::spawn", "thread::spawn", "thre
 const TASKS: &str = "server/node/src/tasks";
 /// The code that runs outside a member, or after its end.
 const OUTSIDE_MEMBER: [&str; 3] =
-    ["server/src/check_move/", "server/src/testing/", "server/src/member/runtime.rs"];
+    ["extras/diagnosis/preflight/src/check_move/", "server/src/testing/", "server/src/member/runtime.rs"];
 
 pub(super) fn check(sources: &Sources, cores: &Table) -> Vec<String> {
     let mut violations = Vec::new();

@@ -1,7 +1,11 @@
 //! Prints the difference between two values, for `history --diff` and for dry runs.
 
-use crate::{go::quote::quote, print::Output, transfer::as_text};
-use oxetcd_kube::{Decoded, decode, is_printable};
+use crate::{
+    go::quote::quote,
+    print::{Output, as_yaml},
+    transfer::as_text,
+};
+use oxetcd_gotext::words::is_printable;
 use similar::{ChangeTag, TextDiff};
 use std::time::Duration;
 
@@ -41,8 +45,5 @@ pub(super) fn show_values(out: &Output, old: &[u8], new: &[u8]) {
 
 /// A Kubernetes object as YAML, or text as it is.
 fn readable(value: &[u8]) -> Option<String> {
-    match decode(value) {
-        Ok(Decoded::Object(object)) => Some(object.to_yaml()),
-        _ => as_text(value).map(str::to_owned),
-    }
+    as_yaml(value).or_else(|| as_text(value).map(str::to_owned))
 }

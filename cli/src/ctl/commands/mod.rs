@@ -8,6 +8,7 @@ mod compaction;
 mod defrag;
 mod del;
 mod diff;
+#[cfg(feature = "diagnosis")]
 mod doctor;
 mod downgrade;
 mod elect;
@@ -76,7 +77,10 @@ pub(super) static ALL: &[&Command] = &[
     &elect::ELECT,
     &auth::AUTH,
     &check::CHECK,
-    &doctor::DOCTOR,
+    cfg_select! {
+        feature = "diagnosis" => &doctor::DOCTOR,
+        _ => &Command::not_built("doctor", "doctor needs a build with the cargo feature \"diagnosis\""),
+    },
     &top::TOP,
     &sharing::LIMIT,
     &sharing::CLIENT,

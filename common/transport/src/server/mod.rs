@@ -19,12 +19,14 @@ mod http1_only;
 mod inflated;
 mod listener;
 mod memory;
+mod query;
 mod refusals;
 mod remote;
 mod routing;
 mod socket;
 pub mod streaming;
 pub mod tcp;
+mod text;
 pub mod timeout;
 pub mod unary;
 
@@ -41,9 +43,11 @@ pub use inflated::{inflated, inflated_unary, is_compressed};
 pub use listener::BindError;
 pub use listener::{Listener, bind_all};
 pub use memory::{Account, BodyError, Charge, Exhausted, read_body};
+pub use query::parameters;
 pub use refusals::refusal_counts;
 pub use remote::Remote;
 pub use routing::{is_grpc, redirect, redirect_to_clean_path};
+pub use text::Text;
 
 use crate::limits::{self, server::*};
 use activity::Activity;

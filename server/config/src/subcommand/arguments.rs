@@ -58,7 +58,7 @@ fn pflag_text(error: &ValueError) -> String {
 
 /// Parses a subcommand's arguments; `None` if they lack `start`, which may stand anywhere among the flags.
 pub(super) fn parse(command: &Subcommand, args: &[String]) -> Result<Option<Settings>, UsageError> {
-    let mut settings = Settings::defaults_of(command.flags.iter());
+    let mut settings = Settings::default();
     let find = |name: &str| {
         command.flags.iter().find(|flag| flag.name == name).map(|flag| (flag, flag.is_boolean()))
     };
@@ -84,8 +84,8 @@ pub(super) fn parse(command: &Subcommand, args: &[String]) -> Result<Option<Sett
 
 /// A repeated list flag appends to its earlier values.
 fn put(settings: &mut Settings, flag: &'static Flag, value: Value) {
-    let value = match (settings.value(flag.name), value) {
-        (Value::List(list), Value::List(more)) if settings.is_given(flag.name) && flag.kind == Kind::List => {
+    let value = match (settings.given(flag), value) {
+        (Some(Value::List(list)), Value::List(more)) if flag.kind == Kind::List => {
             Value::List([&list[..], &more].concat())
         }
         (_, value) => value,

@@ -1,32 +1,34 @@
 //! `etcd gateway start`.
 
-use crate::{
-    flag::{Flag, Kind::*, flag},
-    settings::Settings,
-};
+use crate::{flags, settings::Settings};
 use oxetcd_proxy::{Srv, gateway::Options};
 
-pub(super) const GATEWAY: &[Flag] = &[
-    flag("discovery-srv", Text, "", "DNS domain whose SRV records list the members."),
-    flag("discovery-srv-name", Text, "", "Suffix of the service name in SRV lookups."),
-    flag("endpoints", List, "127.0.0.1:2379", "Client addresses of the members."),
-    flag("insecure-discovery", Bool, "false", "Accept SRV records of members without TLS."),
-    flag("listen-addr", Text, "127.0.0.1:23790", "Address to listen on."),
-    flag("retry-delay", Duration, "1m0s", "Delay before retrying a member that failed."),
-    flag("trusted-ca-file", Text, "", "CA certificates used to verify members found by DNS."),
-];
+flags! {
+    pub(super) GATEWAY_FLAGS:
+    /// DNS domain whose SRV records list the members.
+    DISCOVERY_SRV: Text = "discovery-srv", "";
+    /// Suffix of the service name in SRV lookups.
+    DISCOVERY_SRV_NAME: Text = "discovery-srv-name", "";
+    /// Client addresses of the members.
+    ENDPOINTS: List = "endpoints", "127.0.0.1:2379";
+    /// Accept SRV records of members without TLS.
+    INSECURE_DISCOVERY: Bool = "insecure-discovery", "false";
+    /// Address to listen on.
+    LISTEN_ADDR: Text = "listen-addr", "127.0.0.1:23790";
+    /// Delay before retrying a member that failed.
+    RETRY_DELAY: Duration = "retry-delay", "1m0s";
+    /// CA certificates used to verify members found by DNS.
+    TRUSTED_CA_FILE: Text = "trusted-ca-file", "";
+}
 
 /// Builds the gateway's options.
 pub(super) fn options(settings: &Settings) -> Options {
     Options {
-        listen: settings.text("listen-addr").to_owned(),
-        endpoints: settings.list("endpoints").to_vec(),
-        srv: Srv {
-            domain: settings.text("discovery-srv").to_owned(),
-            name: settings.text("discovery-srv-name").to_owned(),
-        },
-        trusted_ca_file: settings.path("trusted-ca-file"),
-        insecure_discovery: settings.bool("insecure-discovery"),
-        retry_delay: settings.duration("retry-delay").wait(),
+        listen: settings.get(&LISTEN_ADDR),
+        endpoints: settings.get(&ENDPOINTS),
+        srv: Srv { domain: settings.get(&DISCOVERY_SRV), name: settings.get(&DISCOVERY_SRV_NAME) },
+        trusted_ca_file: settings.path(&TRUSTED_CA_FILE),
+        insecure_discovery: settings.get(&INSECURE_DISCOVERY),
+        retry_delay: settings.get(&RETRY_DELAY).wait(),
     }
 }

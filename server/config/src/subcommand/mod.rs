@@ -22,8 +22,8 @@ pub struct Subcommand {
 
 /// All subcommands.
 pub const SUBCOMMANDS: &[Subcommand] = &[
-    Subcommand { name: "gateway", flags: gateway::GATEWAY },
-    Subcommand { name: "grpc-proxy", flags: grpc_proxy::GRPC_PROXY },
+    Subcommand { name: "gateway", flags: gateway::GATEWAY_FLAGS },
+    Subcommand { name: "grpc-proxy", flags: grpc_proxy::GRPC_PROXY_FLAGS },
 ];
 
 /// A parsed subcommand invocation.
@@ -75,14 +75,14 @@ impl Run {
         let program = match command.name {
             "gateway" => Program::Gateway(gateway::options(settings)),
             _ => {
-                if settings.bool("debug") {
+                if settings.get(&grpc_proxy::DEBUG) {
                     log.level = Level::Debug;
                 }
                 Program::GrpcProxy(Box::new(grpc_proxy::options(settings)?))
             }
         };
         let mut notices = vec![Notice::new(Level::Info, "Running: ").routine().with("args", args)];
-        for flag in command.flags.iter().filter(|flag| settings.is_given(flag.name)) {
+        for flag in command.flags.iter().filter(|flag| settings.given(flag).is_some()) {
             if let Effect::Never(why) = flag.effect {
                 let notice = Notice::new(Level::Warn, "a flag is accepted but has no effect");
                 notices.push(notice.with("flag", format!("--{}", flag.name)).with("reason", why));

@@ -4,25 +4,23 @@
 //! or else under its Go name. Fields that etcd overwrites afterwards, such as `ClientTLSInfo.CertFile`, are
 //! unknown keys here.
 
-use crate::flag::{Flag, Kind::*, flag};
+use crate::flags;
 use Role::*;
 
-/// Settings that exist only in the file. Their flag names are internal.
-pub(crate) const FILE_ONLY: &[Flag] = &[
-    flag("client-cert-allowed-cn", List, "", "Allowed common names of client certificates.")
-        .at("client-transport-security.allowed-cn"),
-    flag(
-        "client-skip-client-san-verification",
-        Bool,
-        "false",
-        "On metrics listeners, do not match a client's certificate against its address.",
-    )
-    .at("client-transport-security.skip-client-san-verification"),
-    flag("peer-insecure-skip-verify", Bool, "false", "Do not verify peers' server certificates.")
-        .at("PeerTLSInfo.InsecureSkipVerify"),
-    flag("peer-server-name", Text, "", "Server name to verify peers against, instead of their host.")
-        .at("PeerTLSInfo.ServerName"),
-];
+// Settings that exist only in the file. Their flag names are internal.
+flags! {
+    pub FILE_ONLY_FLAGS:
+    /// Allowed common names of client certificates.
+    CLIENT_CERT_ALLOWED_CN: List = "client-cert-allowed-cn", "", at("client-transport-security.allowed-cn");
+    /// On metrics listeners, do not match a client's certificate against its address.
+    CLIENT_SKIP_CLIENT_SAN_VERIFICATION: Bool = "client-skip-client-san-verification", "false",
+        at("client-transport-security.skip-client-san-verification");
+    /// Do not verify peers' server certificates.
+    PEER_INSECURE_SKIP_VERIFY: Bool = "peer-insecure-skip-verify", "false",
+        at("PeerTLSInfo.InsecureSkipVerify");
+    /// Server name to verify peers against, instead of their host.
+    PEER_SERVER_NAME: Text = "peer-server-name", "", at("PeerTLSInfo.ServerName");
+}
 
 /// What a key of [`FIELDS`] does.
 #[derive(Clone, Copy, Debug)]

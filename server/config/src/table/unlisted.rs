@@ -1,16 +1,19 @@
 //! Flags that `--help` does not list: `--config-file`, `--version`, and obsolete flags that are ignored.
 
-use crate::flag::{Flag, Kind::*, flag};
+use crate::{
+    flag::{Flag, Kind, flag},
+    flags,
+};
 
-pub(super) const UNLISTED: &[Flag] = &[
-    flag(
-        "config-file",
-        Text,
-        "",
-        "Configuration file; other flags and environment variables are then ignored.",
-    )
-    .no_key(),
-    flag("version", Bool, "false", "Print the version.").no_key(),
+flags! {
+    pub UNLISTED_FLAGS:
+    /// Configuration file; other flags and environment variables are then ignored.
+    CONFIG_FILE: Text = "config-file", "", no_key();
+    /// Print the version.
+    VERSION: Bool = "version", "false", no_key();
+}
+
+pub(super) const IGNORED_FLAGS: &[Flag] = &[
     ignored("cluster-active-size"),
     ignored("cluster-remove-delay"),
     ignored("cluster-sync-interval"),
@@ -29,5 +32,5 @@ pub(super) const UNLISTED: &[Flag] = &[
 ];
 
 const fn ignored(name: &'static str) -> Flag {
-    flag(name, Ignored, "", "Ignored.").no_key()
+    flag(name, Kind::Ignored, "", "Ignored.").no_key()
 }

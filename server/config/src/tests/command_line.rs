@@ -177,6 +177,6 @@ proptest::proptest! {
         args in proptest::collection::vec("(--?)?(name|max-txn-ops|cors|pre-vote|listen-peer-urls|x)?=?[ -~é]{0,12}", 0..4)
     ) {
         let args: Vec<String> = std::iter::once("etcd".to_owned()).chain(args).collect();
-        let _ = Config::load(&args, &[]);
+        let _ = Config::load::<()>(&args, &[]);
     }
 }

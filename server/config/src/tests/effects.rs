@@ -1,7 +1,7 @@
 //! Setting a flag that has no effect produces a notice.
 
 use super::{load, notices};
-use crate::{Config, Effect, Exit, GROUPS, Kind};
+use crate::{Config, Effect, Exit, Kind, Table};
 
 fn told_of(config: &Config) -> Vec<String> {
     let tells = |notice: &String| notice.starts_with("a flag ") || notice.contains(" is deprecated ");
@@ -40,7 +40,8 @@ fn other(name: &str, kind: Kind, default: &str) -> String {
 
 #[test]
 fn every_flag_without_effect_warns_when_set_and_every_other_does_not() {
-    for flag in GROUPS.iter().filter(|group| group.title.is_some()).flat_map(|group| group.flags) {
+    for flag in Table::default().groups().filter(|group| group.title.is_some()).flat_map(|group| group.flags)
+    {
         let value = other(flag.name, flag.kind, flag.default);
         let arg = format!("--{}={value}", flag.name);
         let loaded: Result<Config, Exit> = load(&[&arg], &[]);

@@ -208,10 +208,16 @@ fn utf8_and_utf16_files_are_decoded() {
     };
     let marked = format!("\u{feff}{text}").into_bytes();
     for bytes in [text.as_bytes().to_vec(), marked, wide(u16::to_le_bytes), wide(u16::to_be_bytes)] {
-        let settings = crate::file::parse(&bytes, "conf.yml", &mut Vec::new()).expect("a good file");
-        assert_eq!((settings.text("name"), settings.uint("max-txn-ops")), ("m", 7), "{bytes:?}");
+        let settings =
+            crate::file::parse(Default::default(), &bytes, "conf.yml", &mut Vec::new()).expect("a good file");
+        assert_eq!(
+            (settings.get(&crate::all::NAME), settings.get(&crate::all::MAX_TXN_OPS)),
+            ("m".to_owned(), 7),
+            "{bytes:?}"
+        );
     }
-    let refused = crate::file::parse(b"name: \xff\n", "conf.yml", &mut Vec::new()).map(drop);
+    let refused =
+        crate::file::parse(Default::default(), b"name: \xff\n", "conf.yml", &mut Vec::new()).map(drop);
     assert!(refused.is_err_and(|error| error.to_string().contains("not text in UTF-8")));
 }
 
@@ -268,13 +274,13 @@ fn a_missing_file_is_named() {
 proptest::proptest! {
     #[test]
     fn arbitrary_bytes_never_panic(bytes in proptest::collection::vec(proptest::num::u8::ANY, 0..64)) {
-        let _ = crate::file::parse(&bytes, "conf.yml", &mut Vec::new());
+        let _ = crate::file::parse(Default::default(), &bytes, "conf.yml", &mut Vec::new());
     }
 
     #[test]
     fn yaml_like_text_never_panics(
         lines in proptest::collection::vec("( {0,2}|- )?(name|pre-vote|socket-options|log-outputs|&a|\\*a|\\?)?:? ?[\\[\\]{}&*!|>'\"#%@`a1.~-]{0,6}", 0..6)
     ) {
-        let _ = crate::file::parse(lines.join("\n").as_bytes(), "conf.yml", &mut Vec::new());
+        let _ = crate::file::parse(Default::default(), lines.join("\n").as_bytes(), "conf.yml", &mut Vec::new());
     }
 }

@@ -1,7 +1,7 @@
 //! Help and version.
 
 use super::load;
-use crate::GROUPS;
+use crate::Table;
 
 #[test]
 fn help_lists_each_flag_once_with_its_default() {
@@ -9,7 +9,7 @@ fn help_lists_each_flag_once_with_its_default() {
         let exit = load(&[arg], &[]).expect_err("help ends the program");
         assert_eq!(exit.code, 0, "{arg}");
         assert!(exit.stderr.starts_with("Usage:\n"), "{arg}");
-        for group in GROUPS.iter().filter(|group| group.title.is_some()) {
+        for group in Table::default().groups().filter(|group| group.title.is_some()) {
             for flag in group.flags {
                 let start = format!("  --{} '", flag.name);
                 let lines: Vec<&str> = exit.stdout.lines().filter(|line| line.starts_with(&start)).collect();
@@ -18,8 +18,11 @@ fn help_lists_each_flag_once_with_its_default() {
             }
         }
         let listed = exit.stdout.lines().filter(|line| line.starts_with("  --")).count();
-        let known: usize =
-            GROUPS.iter().filter(|group| group.title.is_some()).map(|group| group.flags.len()).sum();
+        let known: usize = Table::default()
+            .groups()
+            .filter(|group| group.title.is_some())
+            .map(|group| group.flags.len())
+            .sum();
         assert_eq!(listed, known);
     }
 }

@@ -1,10 +1,10 @@
 //! Tests from the user's side: arguments, variables and files go in, settings or errors come out.
 
 mod command_line;
-mod datastore;
 mod effects;
 mod environment;
 mod errors;
+mod extras;
 mod file;
 mod help;
 mod legacy;
@@ -14,7 +14,7 @@ mod rules;
 mod table;
 mod yaml;
 
-use crate::{Config, Exit};
+use crate::{Config, Exit, Flag, Table};
 
 /// Reads a command line, given without the program's name, and variables as `NAME=value`.
 fn load(args: &[&str], env: &[&str]) -> Result<Config, Exit> {
@@ -23,7 +23,11 @@ fn load(args: &[&str], env: &[&str]) -> Result<Config, Exit> {
         let (key, value) = text.split_once('=').expect("variables in tests have a value");
         (key.to_owned(), value.to_owned())
     };
-    Config::load(&args, &env.iter().map(variable).collect::<Vec<_>>())
+    Config::load(&args, &env.iter().map(variable).collect::<Vec<_>>()).map(|(config, ())| config)
+}
+
+fn find(name: &str) -> Option<&'static Flag> {
+    Table::default().find(name)
 }
 
 /// Reads a file with the given text.

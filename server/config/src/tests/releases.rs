@@ -11,8 +11,9 @@
 //! | `inert` | changes nothing, with a warning |
 //! | `ignored` | etcd does nothing with it either; reported as an unknown key |
 
+use super::find;
 use super::{load, load_file, notices};
-use crate::{Config, Exit, Kind, SUBCOMMANDS, UNKNOWN_KEY, table::find};
+use crate::{Config, Exit, Kind, SUBCOMMANDS, UNKNOWN_KEY};
 use oxetcd_logging::Level;
 use serde_json::{Value, json};
 

@@ -1,11 +1,8 @@
 //! Every flag of etcd 3.7.5 is read, with its kind, default, variable and key.
 
+use super::find;
 use crate::{
-    GATES, GROUPS, Kind, REMOVED, SUBCOMMANDS, arguments,
-    flag::Flag,
-    settings::Settings,
-    table::{find, flags},
-    value::Value,
+    GATES, Kind, REMOVED, SUBCOMMANDS, Table, arguments, flag::Flag, settings::Settings, value::Value,
 };
 use std::collections::BTreeSet;
 
@@ -81,15 +78,14 @@ fn every_flag_is_read_with_its_kind() {
         let flag = find(row.name).unwrap_or_else(|| panic!("--{} is missing", row.name));
         assert_eq!(row.kind == "enum", is_enum(flag), "--{}", row.name);
         let given = if is_enum(flag) { flag.default } else { sample(row.kind) };
-        let mut settings = Settings::defaults();
+        let mut settings = Settings::default();
         let args = [format!("--{}={given}", row.name)];
         if given.is_empty() {
             continue;
         }
         assert_eq!(arguments::parse(&args, &mut settings).expect("valid flags").len(), 0, "{args:?}");
         let expected = if is_enum(flag) { Value::Text(given.to_owned()) } else { expected(row.kind, flag) };
-        assert_eq!(settings.value(row.name), &expected, "{args:?}");
-        assert!(settings.is_given(row.name));
+        assert_eq!(settings.given(flag), Some(&expected), "{args:?}");
     }
 }
 
@@ -110,31 +106,17 @@ fn flags_have_the_default_variable_and_key_of_etcd() {
 #[test]
 fn flags_beyond_etcd_match_the_expected_list() {
     let known: BTreeSet<&str> = rows("--").iter().map(|row| row.name).collect();
-    let extra: Vec<&str> = flags().map(|flag| flag.name).filter(|name| !known.contains(name)).collect();
+    let extra: Vec<&str> =
+        Table::default().flags().map(|flag| flag.name).filter(|name| !known.contains(name)).collect();
     assert_eq!(
         extra,
         [
             "backend",
             "container-defaults",
-            "enable-console",
             "enable-v2",
-            "autopilot",
-            "autopilot-founders",
-            "autopilot-remove-after",
-            "leader-priority",
-            "datastore-endpoint",
-            "datastore-password-file",
-            "datastore-cache-bytes",
-            "datastore-member-timeout",
             "root-password-file",
             "metrics-prefixes",
             "audit-log",
-            "archive-url",
-            "archive-interval",
-            "archive-retention",
-            "archive-base-interval",
-            "archive-recipients",
-            "archive-recipients-file",
             "auto-defrag-free-percent",
             "auto-defrag-free-megabytes",
             "auto-disarm-nospace",
@@ -149,7 +131,7 @@ fn flags_beyond_etcd_match_the_expected_list() {
 #[test]
 fn exactly_the_flags_and_feature_gates_that_etcd_lacks_are_marked() {
     let etcd_flags = rows("--");
-    for flag in flags() {
+    for flag in Table::default().flags() {
         let etcd_has_it = etcd_flags.iter().any(|row| row.name == flag.name);
         assert_eq!(flag.help.ends_with(" Not a flag of etcd."), !etcd_has_it, "--{}", flag.name);
     }
@@ -164,7 +146,7 @@ fn exactly_the_flags_and_feature_gates_that_etcd_lacks_are_marked() {
 fn names_and_keys_are_unique() {
     let mut names = BTreeSet::new();
     let mut keys = BTreeSet::new();
-    for flag in GROUPS.iter().flat_map(|group| group.flags) {
+    for flag in Table::default().flags() {
         assert!(names.insert(flag.name), "--{} stands twice", flag.name);
         assert!(
             flag.file_key().is_none_or(|key| keys.insert(key)),
@@ -208,7 +190,7 @@ fn removed_flags_are_unlisted_and_suggest_valid_replacements() {
     let rows = rows("removed:--");
     assert_eq!(rows.len(), REMOVED.len());
     for row in rows {
-        assert!(flags().all(|flag| flag.name != row.name), "--{} is listed", row.name);
+        assert!(Table::default().flags().all(|flag| flag.name != row.name), "--{} is listed", row.name);
         let removed = REMOVED.iter().find(|removed| removed.name == row.name).expect(row.name);
         let named =
             removed.instead.split("--").skip(1).map(|rest| rest.split([' ', '=']).next().unwrap_or(rest));

@@ -150,6 +150,6 @@ proptest::proptest! {
     fn arbitrary_yaml_indicators_never_panic(
         text in r#"([\[\]{},:?|>'"\\#%!<&* \n\r\t-]|a|1|<<: |!!|&a |\*a|\n  |---|\.\.\.|%TAG |\\u|\u{85}|\u{feff}){0,24}"#
     ) {
-        let _ = Config::validate_file(text.as_bytes());
+        let _ = Config::validate_file::<()>(text.as_bytes());
     }
 }

@@ -18,6 +18,7 @@ use crate::{
 };
 use file::{SPARE_BYTES, SegmentEnd, SegmentWriter};
 use oxetcd_api::LeaseId;
+use oxetcd_fs::DataDir;
 use oxetcd_hooks::CodePath;
 use oxetcd_mvcc::{
     Compaction, Error, Store,
@@ -62,7 +63,7 @@ pub struct IndexCache {
 impl IndexCache {
     /// The cache of the member in `data_dir`. It is outside `snap`, where etcd would warn of it.
     pub fn of(data_dir: &Path) -> Self {
-        let snap_dir = data_dir.join("member/snap");
+        let snap_dir = DataDir::at(data_dir).snap();
         IndexCache { path: IndexCache::path_beside(&snap_dir), snap_dir, end: None, check: None }
     }
 

@@ -44,6 +44,11 @@ impl Context {
         Context { credentials: Some(credentials), ..Context::trusted() }
     }
 
+    /// An HTTP request's caller.
+    pub fn of<B>(request: &http::Request<B>) -> Self {
+        Context::new(Credentials::from_request(request))
+    }
+
     /// A request that its protocol has authorized by rules of its own. It runs as root.
     pub fn trusted() -> Self {
         Context {

@@ -15,6 +15,7 @@ use crate::{FatalError, MembershipError, raft_log::conf_change};
 use oxetcd_config::{Config, Url};
 use oxetcd_consensus::raftpb::{Entry, EntryType};
 use oxetcd_datadir::{Marker, members::Membership};
+use oxetcd_fs::DataDir;
 use oxetcd_gate::boot::{self, ForceFlag, Start};
 use oxetcd_machine::{Member, MemberChange};
 use prost::Message;
@@ -93,7 +94,7 @@ pub(super) fn run(
     is_durable: bool,
     forcing: &Forcing<'_>,
 ) -> Result<bool, FatalError> {
-    let snap_dir = &options.data_dir.join("member/snap");
+    let snap_dir = &DataDir::at(&options.data_dir).snap();
     let id = log.member_id;
     let stored = markers::read(snap_dir);
     if options.force_new_cluster && stored.forced_at.is_some() {

@@ -17,6 +17,7 @@
 use crate::{DataError, FatalError};
 use oxetcd_consensus::RestoredLog;
 use oxetcd_datadir::{Database, DatadirError, EngineDir, OldExport, Opened, checksum_file};
+use oxetcd_fs::DataDir;
 use oxetcd_machine::meta::{self, Applied, Notes};
 use oxetcd_mvcc::internal::IndexBuilder;
 use oxetcd_storage::{Batch, Buffer, Durability, Engine, Table};
@@ -73,7 +74,7 @@ pub(crate) fn snapshot_path(snap_dir: &Path, index: u64) -> PathBuf {
 
 /// The database of the official etcd.
 pub(crate) fn etcd_db_path(snap_dir: &Path) -> PathBuf {
-    snap_dir.join("db")
+    snap_dir.join(DataDir::DATABASE)
 }
 
 /// Makes the database that came with the snapshot at `index` the engine's data. The old engine is left alone.

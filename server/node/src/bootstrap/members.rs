@@ -17,6 +17,7 @@ use oxetcd_consensus::{
     raftpb::{EntryType, SnapshotMetadata},
 };
 use oxetcd_datadir::members::{Established, Membership, Occasion, RaftFiles, establish, is_etcd_backup};
+use oxetcd_fs::DataDir;
 use oxetcd_machine::{MemberChange, Members, meta};
 use oxetcd_storage::Buffer;
 use std::{
@@ -38,8 +39,8 @@ pub(crate) struct MemberStart {
 impl MemberStart {
     pub(super) fn of_boot(options: &BootOptions) -> Self {
         MemberStart {
-            snap_dir: options.data_dir.join("member/snap"),
-            wal_dir: options.wal_dir.clone().unwrap_or_else(|| options.data_dir.join("member/wal")),
+            snap_dir: DataDir::at(&options.data_dir).snap(),
+            wal_dir: DataDir::at(&options.data_dir).wal(options.wal_dir.as_deref()),
             may_be_joining: options.cluster.state != ClusterState::New,
             is_forced: options.force_new_cluster,
         }
@@ -47,11 +48,10 @@ impl MemberStart {
 
     pub(crate) fn of_config(config: &Config) -> Self {
         let member = &config.member;
-        let has_autopilot = config.autopilot.is_some();
         MemberStart {
-            snap_dir: member.data_dir.join("member/snap"),
-            wal_dir: member.wal_dir.clone().unwrap_or_else(|| member.data_dir.join("member/wal")),
-            may_be_joining: config.cluster.state != ClusterState::New || has_autopilot,
+            snap_dir: member.dir().snap(),
+            wal_dir: member.wal_path(),
+            may_be_joining: config.cluster.state != ClusterState::New || config.delegated.membership,
             is_forced: member.force_new_cluster,
         }
     }

@@ -1,5 +1,4 @@
-//! Opens or creates a member's data directory, and exports its database at shutdown; or loads its state from
-//! a [`datastore`].
+//! Opens or creates a member's data directory, and exports its database at shutdown.
 //!
 //! ```text
 //! member/wal/                  the WAL, whose lock stands for the whole data directory
@@ -13,10 +12,8 @@
 //! Begin with `open`, which has the order of a start and calls most other modules.
 
 mod agreed_bump;
-pub(crate) mod datastore;
-mod datastore_bump;
 pub(crate) mod dry_run;
-pub(crate) mod earlier_data;
+pub mod earlier_data;
 mod force_new_cluster;
 mod forced_bump;
 mod held_dir;
@@ -34,5 +31,6 @@ mod stop_export;
 pub(crate) use force_new_cluster::{Address, Forcing, Ids};
 pub(crate) use held_dir::HeldDir;
 use metered_disk::{DiskTimes, MeteredDisk};
-pub(crate) use open::{BootOptions, Booted, Joining, boot, bump_as_agreed, is_small_store};
+pub use open::Joining;
+pub(crate) use open::{BootOptions, Booted, boot, bump_as_agreed, is_small_store};
 pub(crate) use stop_export::StopExport;

@@ -40,6 +40,7 @@ use oxetcd_datadir::{
     DatadirError, EngineDir, EngineOptions, Finding, Marker, checksum_file, index_cache::IndexCache,
     members::Established,
 };
+use oxetcd_fs::DataDir;
 use oxetcd_hooks::Limit;
 use oxetcd_lease::LeaseConfig;
 use oxetcd_machine::{Failure, Machine, Member, meta};
@@ -67,7 +68,7 @@ pub(crate) struct BootOptions {
     pub joining: Option<Joining>,
     /// `--force-new-cluster`.
     pub force_new_cluster: bool,
-    /// Whether autopilot has one initial member, which the other listed members join.
+    /// Whether the cluster has one initial member, which the other listed members join.
     pub bootstraps_alone: bool,
     /// Name of the storage engine.
     pub backend: String,
@@ -93,15 +94,15 @@ pub(crate) struct BootOptions {
 
 /// What a member learns of the cluster that it joins.
 #[derive(Clone, Debug)]
-pub(crate) struct Joining {
+pub struct Joining {
     /// The id that the cluster has given this member.
-    pub(crate) member_id: u64,
+    pub member_id: u64,
     /// The cluster's id.
-    pub(crate) cluster_id: u64,
+    pub cluster_id: u64,
     /// All members, this one among them.
-    pub(crate) members: Vec<Member>,
-    /// Whether autopilot bootstraps the cluster with these members. Otherwise the leader's log adds them.
-    pub(crate) is_initial_member: bool,
+    pub members: Vec<Member>,
+    /// Whether these members bootstrap the cluster. Otherwise the leader's log adds them.
+    pub is_initial_member: bool,
 }
 
 /// A member ready to run.
@@ -177,7 +178,7 @@ pub(crate) fn boot(
     forcing: &Forcing<'_>,
 ) -> Result<Booted, FatalError> {
     let booted = open(options, cache_limit_bytes, Some(forcing))?;
-    let snap_dir = options.data_dir.join("member/snap");
+    let snap_dir = DataDir::at(&options.data_dir).snap();
     if !Marker::BumpPending.exists(&snap_dir) {
         return Ok(booted);
     }
@@ -317,9 +318,9 @@ fn open(
 
 /// The directories of the snapshots and of the WAL. Creates the former.
 fn prepare_dirs(options: &BootOptions) -> Result<(PathBuf, PathBuf), FatalError> {
-    let member_dir = options.data_dir.join("member");
-    let snap_dir = member_dir.join("snap");
-    let wal_dir = options.wal_dir.clone().unwrap_or_else(|| member_dir.join("wal"));
+    let member_dir = DataDir::at(&options.data_dir).member();
+    let snap_dir = member_dir.join(DataDir::SNAP);
+    let wal_dir = DataDir::at(&options.data_dir).wal(options.wal_dir.as_deref());
     [&options.data_dir, &member_dir, &snap_dir].into_iter().try_for_each(|dir| make_dir(dir))?;
     Ok((snap_dir, wal_dir))
 }
@@ -357,7 +358,7 @@ fn load(
     log: &mut Log,
     options: &BootOptions,
 ) -> Result<(Established, Machine, Option<Compaction>), FatalError> {
-    let snap_dir = options.data_dir.join("member/snap");
+    let snap_dir = DataDir::at(&options.data_dir).snap();
     let established =
         MemberStart::of_boot(options).establish(&buffer, &log.restored, &log.entries, log.member_id)?;
     members::log_warnings(&established);

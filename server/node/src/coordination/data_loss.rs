@@ -84,12 +84,12 @@ impl Returning {
             let patience = if self.members.len() < 2 { limit + GRACE } else { Duration::MAX };
             let lists = tokio::time::timeout(patience, ask_for_lists(client, &others, limit)).await;
             let lists = lists.unwrap_or_default();
-            // Autopilot's ids are random, so a restored member never has the ids of the cluster that still
-            // runs. The member is looked for by name instead.
+            // Where an extra manages the membership, ids are random, so a restored member never has the ids of
+            // the cluster that still runs. The member is looked for by name instead.
             let mut others =
                 lists.iter().filter(|list| list.cluster_id != self.cluster_id).flat_map(|list| &list.members);
             let is_listed = others.any(|its| its.name == config.member.name && !its.client_urls.is_empty());
-            if has_served(id, of_cluster(&lists, self.cluster_id)) || is_listed && config.autopilot.is_some()
+            if has_served(id, of_cluster(&lists, self.cluster_id)) || is_listed && config.delegated.membership
             {
                 return Err(MembershipError::DataLoss { id, kind: DataLoss::Restored }.into());
             }

@@ -1,23 +1,25 @@
-//! A member on an external database adds itself to the member list.
+//! Where the log has no quorum, a member adds itself to the member list.
 
 use super::membership::validate_urls;
 use crate::{
-    DatastoreError, Error, FatalError, cluster_view::ClusterView, log_client::LogClient, tasks::Shutdown,
+    Error, FatalError, MembershipError, cluster_view::ClusterView, log_client::LogClient, tasks::Shutdown,
 };
+use oxetcd_config::Config;
 use oxetcd_machine::{Member, MemberChange};
 use std::time::Duration;
 
 /// Delay between attempts.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// Resolves when the member list has this member with `peer_urls`, or it has been removed.
+/// Resolves when the member list has this member with its peer URLs, or it has been removed.
 pub(crate) async fn enrol(
     log: &LogClient,
     cluster: &ClusterView,
     shutdown: &Shutdown,
-    name: &str,
-    peer_urls: Vec<String>,
+    config: &Config,
 ) -> Result<(), FatalError> {
+    let name = &config.member.name;
+    let peer_urls = config.cluster.sorted_peer_urls();
     let stopped = shutdown.token();
     while !shutdown.is_removed() {
         let Some(tried) = stopped.run_until_cancelled(once(log, cluster, name, &peer_urls)).await else {
@@ -26,7 +28,7 @@ pub(crate) async fn enrol(
         match tried {
             Ok(()) => break,
             Err(source @ (Error::PeerUrlExists | Error::MemberBadUrls | Error::MemberUrlsTooLong(_))) => {
-                return Err(DatastoreError::Join { urls: peer_urls.join(","), source }.into());
+                return Err(MembershipError::NotEnrolled { urls: peer_urls.join(","), source }.into());
             }
             // The log loop has already logged the cause.
             Err(Error::DatastoreUnavailable | Error::Stopped) => {}

@@ -20,7 +20,7 @@ use crate::{
 use oxetcd_config::{ClusterState, Config, DnsRetry, Url};
 use oxetcd_consensus::{OsDisk, Wal};
 use oxetcd_datadir::{Marker, checksum_file};
-use oxetcd_fs::make_dir;
+use oxetcd_fs::{DataDir, make_dir};
 use oxetcd_gate::{
     Refusal,
     boot::{self, Memory},
@@ -40,17 +40,7 @@ const LIST_PAUSE: Duration = Duration::from_millis(100);
 /// When it cannot join, or has been a member already.
 pub(crate) async fn prepare(config: &Config, client: &PeerClient) -> Result<Option<Joining>, FatalError> {
     if has_log(config) {
-        // If etcd wrote the data directory last, these checks must come before the first write to it, so that
-        // etcd can still start on it after a refusal.
-        let dry_run = DryRun::of(config);
-        let members = tokio::task::spawn_blocking(move || dry_run.refuse_early()).await??.unwrap_or_default();
-        refuse_older(client, &members).await?;
-        // The members of a restored snapshot have published no URLs, and etcd has not run on their log.
-        // If oxetcd has run here before, it has left its mark already, or bootstrapped the cluster.
-        let is_first_start = !checksum_file::path(&config.member.data_dir.join("member/snap")).exists();
-        if is_first_start && members.iter().any(|member| !member.client_urls.is_empty()) {
-            origin::note(config, true)?;
-        }
+        check_restart(config, client).await?;
         return Ok(None);
     }
     match config.cluster.state {
@@ -61,11 +51,26 @@ pub(crate) async fn prepare(config: &Config, client: &PeerClient) -> Result<Opti
     }
 }
 
+/// Checks a member that has a log, before its data are opened.
+pub(crate) async fn check_restart(config: &Config, client: &PeerClient) -> Result<(), FatalError> {
+    // If etcd wrote the data directory last, these checks must come before the first write to it, so that
+    // etcd can still start on it after a refusal.
+    let dry_run = DryRun::of(config);
+    let members = tokio::task::spawn_blocking(move || dry_run.refuse_early()).await??.unwrap_or_default();
+    refuse_older(client, &members).await?;
+    // The members of a restored snapshot have published no URLs, and etcd has not run on their log.
+    // If oxetcd has run here before, it has left its mark already, or bootstrapped the cluster.
+    let is_first_start = !checksum_file::path(&config.member.dir().snap()).exists();
+    if is_first_start && members.iter().any(|member| !member.client_urls.is_empty()) {
+        origin::note(config, true)?;
+    }
+    Ok(())
+}
+
 /// Whether the member has a WAL. A directory that cannot be listed may hold one; opening it reports the
 /// error.
-pub(crate) fn has_log(config: &Config) -> bool {
-    let wal_dir = &config.member.wal_dir;
-    let wal_dir = wal_dir.clone().unwrap_or_else(|| config.member.data_dir.join("member").join("wal"));
+pub fn has_log(config: &Config) -> bool {
+    let wal_dir = config.member.wal_path();
     Wal::exists(&OsDisk, &wal_dir).unwrap_or_else(|_| wal_dir.is_dir())
 }
 
@@ -159,14 +164,14 @@ async fn bootstrap(config: &Config, client: &PeerClient) -> Result<(), FatalErro
     if lists.is_empty()
         && let Some(evidence) = earlier_data::find(config).await
     {
-        // If the peers run the cluster and were only slow, the archived data are theirs.
+        // If the peers run the cluster and were only slow, the backups are theirs.
         lists = ask_for_lists(client, &others, LIST_TIMEOUT).await;
         if lists.is_empty() {
             return Err(MembershipError::EmptyBesideData(evidence).into());
         }
     }
-    let member_dir = config.member.data_dir.join("member");
-    let snap_dir = member_dir.join("snap");
+    let member_dir = config.member.dir().member();
+    let snap_dir = member_dir.join(DataDir::SNAP);
     let memory = match lists.is_empty() && !others.is_empty() {
         true => Memory::Silence,
         // As in etcd, any cluster id counts: a wiped member derives a new one if `--initial-cluster` was

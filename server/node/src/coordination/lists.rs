@@ -20,16 +20,18 @@ pub(super) const GRACE: Duration = Duration::from_millis(300);
 
 /// One peer's view of its cluster.
 #[derive(Clone, Debug)]
-pub(crate) struct PeerList {
-    pub(crate) cluster_id: u64,
-    pub(crate) members: Vec<Member>,
+pub struct PeerList {
+    /// The id of its cluster.
+    pub cluster_id: u64,
+    /// The members that it lists.
+    pub members: Vec<Member>,
 }
 
 /// A member in `--initial-cluster`: its name and peer URLs.
 pub(super) type Described = (String, Vec<String>);
 
 /// Fetches the member list from each of `urls`. Invalid and late responses are skipped.
-pub(crate) async fn ask_for_lists(client: &PeerClient, urls: &[String], limit: Duration) -> Vec<PeerList> {
+pub async fn ask_for_lists(client: &PeerClient, urls: &[String], limit: Duration) -> Vec<PeerList> {
     let question = PeerRequest::get("/members").within(limit).at_most(limits::MEMBER_LIST_BYTES);
     let asked: FuturesUnordered<_> = urls.iter().map(|url| ask(client, url, &question)).collect();
     let mut answers = asked.filter_map(std::future::ready);
@@ -126,7 +128,8 @@ fn format_members<'a>(members: impl Iterator<Item = (&'a String, &'a Vec<String>
 
 /// Why a peer's member list is unusable.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum ListError {
+#[allow(missing_docs, reason = "each message explains its variant")]
+pub enum ListError {
     #[error(transparent)]
     Request(PeerRequestError),
     #[error("{status}: {body}")]
@@ -139,7 +142,8 @@ pub(crate) enum ListError {
     Empty,
 }
 
-pub(crate) fn parse_list(reply: &PeerResponse) -> Result<PeerList, ListError> {
+/// Reads a peer's answer to `GET /members`.
+pub fn parse_list(reply: &PeerResponse) -> Result<PeerList, ListError> {
     if reply.status != StatusCode::OK {
         return Err(ListError::Status { status: reply.status, body: reply.text().to_string() });
     }

@@ -15,7 +15,7 @@ use futures::{StreamExt, stream::FuturesUnordered};
 use http::StatusCode;
 use oxetcd_config::Config;
 use oxetcd_datadir::Marker;
-use oxetcd_fs::make_dir;
+use oxetcd_fs::{DataDir, make_dir};
 use oxetcd_machine::Member;
 
 /// What decides whether this member may propose the cluster's first v2 write.
@@ -27,7 +27,7 @@ pub(crate) struct FirstV2Write {
 
 impl FirstV2Write {
     pub(crate) fn of(config: &Config) -> Self {
-        let is_from_etcd = Marker::FromEtcd.exists(&config.member.data_dir.join("member/snap"));
+        let is_from_etcd = Marker::FromEtcd.exists(&config.member.dir().snap());
         FirstV2Write { is_from_etcd, is_requested: config.listen.is_v2_requested }
     }
 }
@@ -35,10 +35,10 @@ impl FirstV2Write {
 /// Marks this member, or removes the mark of an earlier one.
 pub(crate) fn note(config: &Config, is_from_etcd: bool) -> Result<(), FatalError> {
     let dir = &config.member.data_dir;
-    let snap_dir = dir.join("member/snap");
+    let snap_dir = DataDir::at(dir).snap();
     let noted = match is_from_etcd {
         true => make_dir(dir)
-            .and_then(|()| make_dir(&dir.join("member")))
+            .and_then(|()| make_dir(&DataDir::at(dir).member()))
             .and_then(|()| Marker::FromEtcd.store(&snap_dir, "")),
         false if Marker::FromEtcd.exists(&snap_dir) => Marker::FromEtcd.clear(&snap_dir),
         false => Ok(()),
@@ -47,7 +47,7 @@ pub(crate) fn note(config: &Config, is_from_etcd: bool) -> Result<(), FatalError
 }
 
 /// Marks member `id` like the first of the other `members` that answers.
-pub(crate) async fn inherit(
+pub async fn inherit(
     config: &Config,
     client: &PeerClient,
     members: &[Member],

@@ -70,7 +70,7 @@ impl Versions {
 
 /// Requires that at least one peer reports a cluster version, and that all reported versions are supported.
 /// Unreachable peers are skipped.
-pub(crate) async fn check_versions(
+pub async fn check_versions(
     client: &PeerClient,
     members: &[Member],
     me: u64,

@@ -64,13 +64,8 @@ pub enum MembershipError {
          twice. To add another member, run `etcdctl member add` and start it with a new data dir"
     )]
     Duplicate { id: u64, url: String },
-    #[error("{fault}. Autopilot does not replace this member: {reason}")]
-    NotReplaced { fault: String, reason: String },
-    #[error(
-        "member {id:x} has been replaced, so this data dir is outdated. If that is unexpected, check that the right volume is \
-         mounted: the newer data may be hidden below it"
-    )]
-    Replaced { id: u64 },
+    #[error("cannot join the cluster with the peer URLs {urls}: {source}")]
+    NotEnrolled { urls: String, source: crate::Error },
     #[error(
         "member {id:x} has lost acknowledged log entries, so it must not vote: its data dir lists no other voter, but another \
          member of its cluster has addressed it. If you have restored it, stop all old members, and start it again. To bootstrap a \
@@ -96,7 +91,7 @@ pub enum MembershipError {
         "refusing to bootstrap an empty cluster: {0}. If the cluster is meant to be empty, start one member, and no \
          other, once with --force-new-cluster"
     )]
-    EmptyBesideData(EarlierData),
+    EmptyBesideData(String),
     #[error(
         "this member differs from the others, and its log begins with a restore {}. All members of a restored \
          cluster need the same snapshot and the same --bump-revision, whose default differs between etcd's etcdutl and \
@@ -105,28 +100,6 @@ pub enum MembershipError {
         bumped_to.map_or("that did not bump the revision".to_owned(), |to| format!("that bumped the revision to {to}"))
     )]
     RestoredDifferently { diverged: Box<MembershipError>, bumped_to: Option<i64> },
-}
-
-/// The evidence that a cluster which is about to be bootstrapped has had data.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-#[allow(missing_docs, reason = "each message explains its variant and fields")]
-pub enum EarlierData {
-    #[error(
-        "the archive holds a cluster's data. If other members still run, check the way to them. Otherwise restore \
-         it with `etcdutl archive restore`, as in docs/recovery.md"
-    )]
-    Archive,
-    #[error(
-        "this member has served a cluster from the database {datastore} before. Check --datastore-endpoint, or wait \
-         until the schema is restored"
-    )]
-    Served { datastore: String },
-    #[error(
-        "the database holds keys in kine's table, which the cluster would not see. Migrate them as described under \
-         \"From kine\" in docs/postgres.md"
-    )]
-    Kine,
 }
 
 /// How a member lost entries that it had acknowledged.

@@ -90,8 +90,6 @@ pub enum DataError {
     Load { path: PathBuf, source: Box<FatalError> },
     #[error("{source}. The data stays in {}: to start on it, leave out --backend", path.display())]
     NotImported { path: PathBuf, source: Box<FatalError> },
-    #[error("autopilot cannot access {}: {}", path.display(), error_text(source))]
-    Autopilot { path: PathBuf, source: io::Error },
     #[error("refusing to take over etcd's data, which is unchanged: {0}")]
     NotTakenOver(Box<Refusal>),
     #[error("the data dir was made by etcd's `backup` command: start it once with --force-new-cluster")]

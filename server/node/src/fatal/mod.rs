@@ -2,11 +2,9 @@
 
 mod cluster;
 mod data;
-mod datastore;
 
-pub use cluster::{DataLoss, DiscoveryError, Divergence, EarlierData, MembershipError};
+pub use cluster::{DataLoss, DiscoveryError, Divergence, MembershipError};
 pub use data::{ConfChangeError, DataError};
-pub use datastore::DatastoreError;
 
 use oxetcd_config::Url;
 use oxetcd_consensus::{NodeError, SnapError, WalError, replica::ReplicaError};
@@ -34,9 +32,9 @@ pub enum FatalError {
     /// The data directory is in use, damaged, incomplete or another member's.
     #[error(transparent)]
     Data(#[from] DataError),
-    /// The external database refuses this member, or has lost data.
+    /// An extra cannot start or continue.
     #[error(transparent)]
-    Datastore(#[from] DatastoreError),
+    Extra(Box<dyn std::error::Error + Send + Sync>),
     /// The other members cannot be found, or are inconsistent with this one.
     #[error(transparent)]
     Membership(#[from] MembershipError),
@@ -97,6 +95,17 @@ pub enum FatalError {
     },
 }
 
+impl FatalError {
+    /// The error of an extra, if this is one of type `E`.
+    pub fn of_extra<E: std::error::Error + 'static>(&self) -> Option<&E> {
+        match self {
+            FatalError::Extra(error) => error.downcast_ref(),
+            FatalError::Failed(cause) => cause.of_extra(),
+            _ => None,
+        }
+    }
+}
+
 impl From<NodeError> for FatalError {
     fn from(error: NodeError) -> Self {
         FatalError::Replica(error.into())
@@ -138,18 +147,9 @@ pub enum SettingError {
     /// A JWT key cannot be read.
     #[error(transparent)]
     KeyFile(#[from] KeyFileError),
-    /// The archive's URL or keys are unusable, or its store failed a check.
-    #[error(transparent)]
-    Archive(Box<oxetcd_archive::Error>),
     /// Tracing cannot be enabled.
     #[error(transparent)]
     Traces(#[from] oxetcd_metrics::TracesError),
-}
-
-impl From<oxetcd_archive::Error> for SettingError {
-    fn from(error: oxetcd_archive::Error) -> Self {
-        SettingError::Archive(Box::new(error))
-    }
 }
 
 /// A key file that cannot be read.

@@ -1,9 +1,8 @@
 //! The handle for membership and the cluster version.
 
 use crate::{
-    Error, Unreached,
+    Error,
     authz::{Authorizer, Context},
-    autopilot::Autopilot,
     cluster_view::ClusterView,
     coordination::{membership, version_monitor},
     database::Database,
@@ -20,7 +19,6 @@ use oxetcd_peer::Peers;
 #[derive(Clone, Copy)]
 pub struct Cluster<'a> {
     pub(crate) authorizer: &'a Authorizer,
-    pub(crate) autopilot: Option<&'a Autopilot>,
     pub(crate) cluster: &'a ClusterView,
     pub(crate) database: &'a Database,
     pub(crate) health: &'a Health,
@@ -120,35 +118,6 @@ impl<'a> Cluster<'a> {
     /// What this member tells its leader about itself, as JSON.
     pub fn report(self) -> String {
         serde_json::to_string(&self.health.own_report()).unwrap_or_default()
-    }
-
-    /// This member's autopilot report as JSON; `None` without autopilot, and an error once the member stops.
-    pub fn autopilot_report(self) -> Option<Result<String, Error>> {
-        let autopilot = self.autopilot?;
-        let report = || serde_json::to_string(&autopilot.report()).unwrap_or_default();
-        Some(if self.health.stopping().is_cancelled() { Err(Error::Stopped) } else { Ok(report()) })
-    }
-
-    /// Makes autopilot fetch the report of the process at these comma-separated peer URLs.
-    pub fn autopilot_called_by(self, urls: &str) {
-        if let Some(autopilot) = &self.autopilot {
-            autopilot.called_by(urls);
-        }
-    }
-
-    /// Whether the peers reach this member at its listed URLs. Only autopilot checks that.
-    pub fn check_reached(self) -> Result<(), Unreached> {
-        self.autopilot.map_or(Ok(()), |autopilot| autopilot.check_reached())
-    }
-
-    /// Whether this member runs with autopilot.
-    pub fn has_autopilot(self) -> bool {
-        self.autopilot.is_some()
-    }
-
-    /// Whether this member is a learner that autopilot is going to promote.
-    pub fn awaits_promotion(self) -> bool {
-        self.autopilot.is_some_and(|autopilot| autopilot.awaits_promotion())
     }
 
     /// The transport that serves the `/raft` routes of the peer listener.

@@ -91,7 +91,7 @@ pub(super) async fn write(
     }
     // A cancelled call frees its memory, but its entry stays in the log. So on cancellation the entry is
     // charged to the account, until it is applied or times out.
-    let cancelled = scopeguard::guard((proposal.id, proposal.entry_bytes), |(id, bytes)| {
+    let cancelled = std::mem::DropGuard::new((proposal.id, proposal.entry_bytes), |(id, bytes)| {
         if let Some(account) = &context.account {
             log.waiters().keep(id, account.charge(bytes));
         }
@@ -111,7 +111,7 @@ pub(super) async fn write(
             Err(_) => {}
         }
     };
-    let (id, _) = scopeguard::ScopeGuard::into_inner(cancelled);
+    let (id, _) = std::mem::DropGuard::dismiss(cancelled);
     event("Receive raft result");
     if let Some(claim) =
         claim.filter(|_| !response.as_ref().is_err_and(|error| error.kind() == ErrorKind::Unavailable))

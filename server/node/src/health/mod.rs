@@ -12,8 +12,8 @@ pub(crate) use redirection::{Redirection, Retries};
 pub(crate) use report::MemberReport;
 
 use crate::{cluster_view::ClusterView, log_client::LogClient};
-use oxetcd_autopilot::DiskMonitor;
 use oxetcd_config::Config;
+use oxetcd_leadership::DiskMonitor;
 use parking_lot::Mutex;
 use std::{
     sync::{
@@ -23,6 +23,7 @@ use std::{
     time::{Duration, Instant},
 };
 use term_poll::TermPoll;
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 /// What this member knows about its own fitness, and the means to ask its peers about theirs.
@@ -30,6 +31,8 @@ pub(crate) struct Health {
     began: Instant,
     disk: Mutex<DiskMonitor>,
     priority: i64,
+    /// The successor and the reason of the last handover because of the disk.
+    demotions: watch::Sender<(u64, String)>,
     /// The term in which this member last received a `move-leader` request.
     moved_in: AtomicU64,
     stopping: CancellationToken,
@@ -50,7 +53,8 @@ impl Health {
         Health {
             began: Instant::now(),
             disk: Mutex::default(),
-            priority: config.autopilot.as_ref().map_or(0, |autopilot| autopilot.leader_priority),
+            priority: config.delegated.leader_priority,
+            demotions: watch::Sender::default(),
             moved_in: AtomicU64::new(0),
             stopping: CancellationToken::new(),
             has_progressed: AtomicBool::new(false),
@@ -65,11 +69,6 @@ impl Health {
 
     pub(crate) fn redirection(&self) -> &Arc<Redirection> {
         &self.redirection
-    }
-
-    /// The value of `--leader-priority`.
-    pub(crate) fn priority(&self) -> i64 {
-        self.priority
     }
 
     /// Is cancelled when the member begins to stop, so that it is not chosen as the leader again.
@@ -106,8 +105,13 @@ impl Health {
     }
 
     /// Records that this member has given up the leadership because of its disk.
-    pub(crate) fn demote(&self) {
+    pub(crate) fn demote(&self, successor: u64, reason: &str) {
         self.disk.lock().demote(self.began.elapsed());
+        self.demotions.send_replace((successor, reason.to_owned()));
+    }
+
+    pub(crate) fn demotions(&self) -> watch::Receiver<(u64, String)> {
+        self.demotions.subscribe()
     }
 
     pub(crate) fn is_demoted(&self) -> bool {

@@ -1,17 +1,12 @@
-//! Startup checks for `etcd check-config`. Only [`probe_archive`] writes, and only it and [`check_datastore`]
-//! open a socket.
+//! The checks of a startup, without the startup. They write nothing, and open no socket.
 
 use crate::{
-    DatastoreError, EarlierData, FatalError, MembershipError, SettingError,
+    FatalError,
     authn::Logins,
-    bootstrap::{
-        dry_run::{DryRun, DryRunOutcome},
-        earlier_data,
-    },
+    bootstrap::dry_run::{DryRun, DryRunOutcome},
     coordination::join::has_log,
     startup::lease_config,
     tls::Secure,
-    workers::archiving,
 };
 use oxetcd_config::{ClusterState, Config};
 use oxetcd_machine::{Machine, Member};
@@ -45,70 +40,17 @@ pub fn check_auth_tokens(config: &Config) -> Result<(), FatalError> {
     Logins::from_config(config).map(drop)
 }
 
-/// Parses `--archive-url` and loads the recipients.
-///
-/// # Errors
-/// When they are unusable.
-pub fn check_archive(config: &Config) -> Result<(), FatalError> {
-    Ok(archiving::settings(config).map(drop)?)
-}
-
-/// Lists the archive's store, and writes and deletes an empty object there.
-/// Returns a warning if the archive may keep the member from starting.
-///
-/// # Errors
-/// As [`check_archive`], and when the store refuses or does not answer.
-pub fn probe_archive(config: &Config) -> Result<Option<String>, FatalError> {
-    let Some(archiving::Settings { store, unreadable, .. }) = archiving::settings(config)? else {
-        return Ok(None);
-    };
-    unreadable.map_or(Ok(()), |error| Err(SettingError::from(error)))?;
-    // The store blocks, which a caller's async runtime would not allow.
-    let probe = move || store.probe().and_then(|()| store.has_data(earlier_data::ARCHIVE_TIMEOUT));
-    let has_data = on_own_thread(probe)?.map_err(SettingError::from)?;
-    let may_bootstrap =
-        config.cluster.state == ClusterState::New && config.datastore.endpoint.is_none() && !has_log(config);
-    let refusal = MembershipError::EmptyBesideData(EarlierData::Archive);
-    let is_refused = has_data && may_bootstrap && !config.member.force_new_cluster;
-    Ok(is_refused.then(|| format!("unless its peers run, the member will exit with: {refusal}")))
-}
-
-fn on_own_thread<T: Send + 'static>(probe: impl FnOnce() -> T + Send + 'static) -> Result<T, FatalError> {
-    let outcome = crate::tasks::job_thread("probe", probe)?.join().ok().flatten();
-    outcome.ok_or_else(|| FatalError::Panic("probe".into()))
-}
-
-/// Parses `--datastore-endpoint`, if it is set. If `is_online`, also checks the connection, the privileges
-/// and the schema. Returns warnings about the database's settings.
-///
-/// # Errors
-/// When the URL is invalid, or the database is unreachable or would refuse a member.
-pub fn check_datastore(config: &Config, is_online: bool) -> Result<Vec<&'static str>, FatalError> {
-    if config.datastore.endpoint.is_none() {
-        return Ok(Vec::new());
-    }
-    let config = config.clone();
-    // On a thread of its own, because the caller may be inside a runtime.
-    on_own_thread(move || {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        runtime.block_on(crate::bootstrap::datastore::check(&config, is_online))
-    })?
-}
-
 /// Checks `--initial-cluster`, unless an existing log, a database or discovery makes it irrelevant.
 ///
 /// # Errors
-/// When it is inconsistent with this member's name or peer URLs, or a database is given beside raft data.
+/// When it is inconsistent with this member's name or peer URLs.
 pub fn check_initial_cluster(config: &Config) -> Result<(), FatalError> {
-    if config.datastore.endpoint.is_some() {
-        return check_no_raft_data(config);
-    }
-    if has_log(config) || config.cluster.discovery.is_set() {
+    if config.delegated.log.is_some() || has_log(config) || config.cluster.discovery.is_set() {
         return Ok(());
     }
     match config.cluster.state {
-        // With autopilot, a member that `--initial-cluster` does not list is valid: it joins.
-        _ if config.autopilot.is_some() => config.cluster.members()?,
+        // A member that `--initial-cluster` does not list is then valid: it joins.
+        _ if config.delegated.membership => config.cluster.members()?,
         ClusterState::New => config.cluster.members_for_bootstrap(&config.member.name)?,
         ClusterState::Existing => config.cluster.members_for_join(&config.member.name)?,
     };
@@ -163,11 +105,4 @@ pub fn check_data(
         DryRunOutcome::Empty => Ok(DataCheck::NoTakeover),
         DryRunOutcome::NeedsWrites => Ok(DataCheck::UntriedTakeover),
     }
-}
-
-/// Refuses a data directory whose raft data would be ignored on an external database.
-pub(super) fn check_no_raft_data(config: &Config) -> Result<(), FatalError> {
-    let member_dir = config.member.data_dir.join("member");
-    let has_files = member_dir.join("snap").read_dir().is_ok_and(|mut files| files.next().is_some());
-    if has_files || has_log(config) { Err(DatastoreError::RaftData(member_dir).into()) } else { Ok(()) }
 }

@@ -1,8 +1,7 @@
 //! Starting and stopping a member, in phases between which the caller manages its listeners.
 //!
 //! 1. [`PreparedNode::new`] finds the cluster. Peers must not reach this member yet, or initial members wait
-//!    for each other. With autopilot, the caller instead serves [`PreparedNode::pending_member`] during
-//!    [`PreparedNode::wait_for_cluster`].
+//!    for each other. If an extra manages the membership, it finds the cluster after this step.
 //! 2. The caller binds its sockets, so that an address in use is reported before any data is written.
 //! 3. [`PreparedNode::open`] opens the data directory. After a restore of several members, the caller serves
 //!    [`OpenedNode::restore_agreement`] during [`OpenedNode::agree_on_revision`]. [`OpenedNode::run`] starts the threads.
@@ -18,15 +17,13 @@
 //! last proposals need both.
 
 mod checks;
+mod closer;
 mod open_copy;
 mod running;
 mod starting;
 
-pub use checks::{
-    DataCheck, check_archive, check_auth_tokens, check_data, check_datastore, check_initial_cluster,
-    check_tls, probe_archive,
-};
-pub use open_copy::{Served, open_copy, scan_limit_bytes};
-pub use running::Closer;
+pub use checks::{DataCheck, check_auth_tokens, check_data, check_initial_cluster, check_tls};
+pub use closer::Closer;
+pub use open_copy::open_copy;
 pub use running::RunningNode;
 pub use starting::{OpenedNode, PreparedNode};

@@ -1,29 +1,25 @@
 //! The phases of a member whose threads run: joining the cluster, and the orderly stop.
 
+use super::closer::{Closer, Threads};
 use crate::{
     FatalError, Node,
-    bootstrap::{StopExport, datastore},
+    bootstrap::StopExport,
     coordination::{
         contact, downgrade, enrol::enrol, lenient_peers, publish::publish, transfer_before_shutdown,
         version_monitor,
     },
+    extra::{Extra, Host},
     integrity::{check_joined, check_restored_peers, check_start, restore_bump_marker},
     startup::{Components, Started},
-    tasks::{blocking, monitor},
-    workers::{
-        Watching,
-        archiving::{self, Archive, MemberSource},
-        checkpoint_leases, finish_downgrade_snapshot,
-    },
+    tasks::{blocking, job, monitor},
+    workers::{Watching, checkpoint_leases, finish_downgrade_snapshot},
 };
 use oxetcd_config::Config;
-use parking_lot::Mutex;
 use std::{
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
     },
-    thread::{self, JoinHandle},
     time::{Duration, Instant},
 };
 use tokio::task::spawn_blocking;
@@ -41,10 +37,10 @@ const LINGER: Duration = Duration::from_millis(200);
 /// Controls a running member. Dropping it does not stop the member; its [`Closer`] does.
 pub struct RunningNode {
     member: Arc<Components>,
-    archive: Option<Archive>,
+    extras: Arc<[Arc<dyn Extra>]>,
     config: Config,
     threads: Threads,
-    /// `None` on an external database.
+    /// `None` on a log other than raft.
     stop_export: Option<StopExport>,
     /// The commit index of the log at the start.
     committed: u64,
@@ -62,11 +58,11 @@ impl RunningNode {
         committed: u64,
         config: Config,
     ) -> Self {
-        let Started { member, archive, threads, watching } = started;
+        let Started { member, extras, threads, watching } = started;
         let threads = Threads::new(threads);
         RunningNode {
             member,
-            archive,
+            extras,
             config,
             threads,
             stop_export,
@@ -83,6 +79,16 @@ impl RunningNode {
         Node(self.member.clone())
     }
 
+    /// The member, as its extras see it.
+    pub fn host(&self) -> Host {
+        Host { node: self.node() }
+    }
+
+    /// The member's extras.
+    pub fn extras(&self) -> &Arc<[Arc<dyn Extra>]> {
+        &self.extras
+    }
+
     /// The handle that releases the member's threads and files, whether or not it was stopped in order.
     pub fn closer(&self) -> Closer {
         Closer { member: self.member.clone(), threads: self.threads.clone() }
@@ -96,16 +102,20 @@ impl RunningNode {
     }
 
     /// Compares this member's data with its peers' and publishes its client URLs. Waits for a quorum
-    /// indefinitely.
+    /// indefinitely. `published` is awaited as soon as the member has published them, or has learned of its
+    /// removal. At the end, the extras are started.
     ///
     /// # Errors
     /// When its data differ from the majority's, or the member fails.
-    pub async fn join_cluster(&self) -> Result<(), FatalError> {
+    pub async fn join_cluster(
+        &self,
+        published: impl Future<Output = Result<(), FatalError>>,
+    ) -> Result<(), FatalError> {
         let Components { database, log, cluster, integrity, tasks, .. } = &*self.member;
         let shutdown = tasks.shutdown();
         let config = &self.config;
         if !log.rules().has_quorum {
-            enrol(log, cluster, shutdown, &config.member.name, datastore::peer_urls(config)).await?;
+            enrol(log, cluster, shutdown, config).await?;
         }
         // The startup check compares this member's data with its peers', so the entries in its own log are
         // applied first.
@@ -115,7 +125,7 @@ impl RunningNode {
             config.cluster.advertise_client.iter().map(ToString::to_string).collect();
         publish(database, log, cluster, shutdown, &config.member.name, &client_urls).await?;
         self.has_joined.store(!self.is_removed(), Ordering::Relaxed);
-        crate::autopilot::joined(config, cluster, shutdown).await?;
+        published.await?;
         let raise = config.cluster.raise_version;
         // A cluster's first leader sets the cluster version before it serves.
         if let Err(error) = version_monitor::update(log, cluster, raise).await {
@@ -133,24 +143,10 @@ impl RunningNode {
         monitor!(tasks, "downgrade", [log, cluster], downgrade::watch(&log, &cluster, interval));
         check_joined(integrity, check).await?;
         monitor!(tasks, "restored-peers", [integrity], check_restored_peers(integrity));
-        self.start_timeline().await;
-        let Some(archive) = &self.archive else { return Ok(()) };
-        let source = MemberSource {
-            database: database.clone(),
-            log: log.clone(),
-            cluster: cluster.clone(),
-            shutdown: shutdown.clone(),
-        };
-        archiving::start(archive, source, tasks).await
-    }
-
-    async fn start_timeline(&self) {
-        let Components { cluster, tasks, timeline, .. } = &*self.member;
-        let loaded = timeline.clone();
-        let cluster_id = cluster.cluster_id();
-        blocking(move || loaded.load(cluster_id)).await;
-        let archiver = self.archive.as_ref().map(|archive| archive.archiver.clone());
-        monitor!(tasks, "timeline", [timeline, archiver], timeline.run(archiver));
+        for extra in self.extras.iter().cloned() {
+            spawn_blocking(move || extra.start()).await??;
+        }
+        Ok(())
     }
 
     /// Makes a panic in `work` stop the member. The caller spawns the result.
@@ -219,10 +215,8 @@ impl RunningNode {
         // The threads end one after the other, and the commit loop makes a last commit.
         let threads = self.threads.clone();
         self.panic = spawn_blocking(move || threads.join()).await.err().map(Into::into);
-        let timeline = self.member.timeline.clone();
-        blocking(move || timeline.finish()).await;
-        if let Some(archive) = self.archive.clone() {
-            archiving::finish(archive, database).await;
+        for extra in self.extras.iter().cloned() {
+            let _ = job("extra-stop", blocking(move || extra.stop()), async {}).await;
         }
         let metrics = metrics.clone();
         // Stopping the tracer may block on the trace collector.
@@ -253,63 +247,5 @@ impl RunningNode {
     /// How long to wait for a leadership transfer. Raft itself gives the transferee one election timeout.
     fn transfer_timeout(&self) -> Duration {
         self.config.raft.election_timeout() * 3 / 2
-    }
-}
-
-// Releases a member's threads and files without an async runtime.
-
-/// The member's threads that have not been joined yet.
-#[derive(Clone)]
-pub(super) struct Threads(Arc<Mutex<Vec<JoinHandle<()>>>>);
-
-impl Threads {
-    pub(super) fn new(threads: Vec<JoinHandle<()>>) -> Self {
-        Threads(Arc::new(Mutex::new(threads)))
-    }
-
-    /// Joins all of them. One that has panicked has failed the member.
-    pub(super) fn join(&self) {
-        let threads = std::mem::take(&mut *self.0.lock());
-        for thread in threads {
-            drop(thread.join());
-        }
-    }
-}
-
-/// Ends a member at any point, without losing an acknowledged write.
-pub struct Closer {
-    pub(super) member: Arc<Components>,
-    pub(super) threads: Threads,
-}
-
-impl Closer {
-    /// Asks the member's threads to stop. Does not block.
-    pub fn request_stop(&self) {
-        self.member.log.backend().stop();
-    }
-
-    /// Joins the threads, calls `end_tasks`, which must drop the member's tasks and every
-    /// [`Node`](crate::Node), and waits up to `timeout` for the engine's last user. Returns whether the
-    /// engine is closed.
-    pub fn close(self, end_tasks: impl FnOnce(), timeout: Duration) -> bool {
-        self.request_stop();
-        let Closer { member, threads } = self;
-        threads.join();
-        member.tasks.shutdown().stop();
-        member.cluster.transport().stop();
-        let mut buffer = member.database.machine().buffer().clone();
-        // The buffer is released with the last holder of the database, which closes its directory first.
-        drop(member);
-        end_tasks();
-        let began = Instant::now();
-        // Threads that catch up watchers, send snapshots or read large ranges end by themselves now.
-        while let Err(in_use) = Arc::try_unwrap(buffer) {
-            if began.elapsed() > timeout {
-                return false;
-            }
-            buffer = in_use;
-            thread::sleep(Duration::from_millis(1));
-        }
-        true
     }
 }

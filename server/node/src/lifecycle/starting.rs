@@ -1,26 +1,24 @@
 //! The phases before a member's threads run.
 
-use super::{RunningNode, checks::check_no_raft_data};
+use super::RunningNode;
 use crate::{
-    FatalError, SettingError,
-    autopilot::{self, MemberFiles, Outcome, PendingMember},
-    bootstrap::{
-        Address, BootOptions, Booted, Forcing, Joining, boot, bump_as_agreed,
-        datastore::{self, Loaded},
-    },
+    FatalError, OpenedLog, SettingError,
+    bootstrap::{Address, BootOptions, Booted, Forcing, Joining, boot, bump_as_agreed},
     coordination::{
         data_loss::Returning,
         discover, join, quorum,
         restore::{Proposing, RestoreAgreement},
     },
+    extra::{Extra, Host},
     observe::transport::{count_refusals, count_reloads},
     overload::MemoryBudget,
     peer::PeerClient,
-    startup::{boot_options, lease_config, run, run_on_datastore},
+    startup::{boot_options, run, run_on},
     tls::Secure,
 };
-use oxetcd_config::{ClusterState, Config};
+use oxetcd_config::Config;
 use oxetcd_gate::restore::Decision;
+use oxetcd_machine::Member;
 use oxetcd_metrics::Metrics;
 use oxetcd_storage::EngineFactory;
 use oxetcd_tls::ServerTls;
@@ -31,9 +29,7 @@ pub struct PreparedNode {
     config: Config,
     tls: Secure,
     client: PeerClient,
-    is_restart: bool,
     joining: Option<Joining>,
-    pending_member: Option<Arc<PendingMember>>,
     metrics: Arc<Metrics>,
 }
 
@@ -46,48 +42,38 @@ impl PreparedNode {
     /// member.
     pub async fn new(config: Config) -> Result<Self, FatalError> {
         oxetcd_datadir::ensure_complete(&config.member.data_dir)?;
-        let has_datastore = config.datastore.endpoint.is_some();
-        if has_datastore {
-            check_no_raft_data(&config)?;
-        }
-        let has_autopilot = config.autopilot.is_some();
-        let config =
-            if has_datastore || has_autopilot { config } else { discover::first_members(config).await? };
+        let finds_cluster = config.delegated.log.is_none() && !config.delegated.membership;
+        let config = if finds_cluster { discover::first_members(config).await? } else { config };
         let tls = Secure::load(&config)?;
         let client = PeerClient::new(tls.dialer.clone());
         let metrics = Metrics::new(config.observe.metrics);
         metrics.by_prefix(&config.observe.metrics_prefixes);
         count_reloads(&metrics);
         count_refusals(&metrics);
-        let pending_member = if has_autopilot { PendingMember::enter(&config, &metrics)? } else { None };
-        let is_restart = pending_member.is_none() && join::has_log(&config);
-        let is_placed = has_datastore || has_autopilot && !is_restart;
-        let joining = if is_placed { None } else { join::prepare(&config, &client).await? };
-        Ok(PreparedNode { config, tls, client, is_restart, joining, pending_member, metrics })
+        let joining = if finds_cluster { join::prepare(&config, &client).await? } else { None };
+        Ok(PreparedNode { config, tls, client, joining, metrics })
     }
 
-    /// Present if autopilot must find a cluster for this member first.
-    pub fn pending_member(&self) -> Option<Arc<PendingMember>> {
-        self.pending_member.clone()
-    }
-
-    /// Waits until autopilot has bootstrapped or joined a cluster, if it must. If the data directory changes
-    /// meanwhile, there may be another [`PreparedNode::pending_member`] afterwards.
+    /// For an extra that manages the membership: makes the checks that precede the opening of an existing log.
     ///
     /// # Errors
-    /// When the member's data is unusable, and it cannot be replaced.
-    pub async fn wait_for_cluster(&mut self) -> Result<(), FatalError> {
-        let Some(room) = &self.pending_member else { return Ok(()) };
-        self.pending_member = match room.wait(&self.config, &self.client).await? {
-            Outcome::Open => None,
-            Outcome::DirectoryChanged => {
-                oxetcd_datadir::ensure_complete(&self.config.member.data_dir)?;
-                PendingMember::enter(&self.config, &self.metrics)?
-            }
-        };
-        self.metrics.autopilot.waiting.set(0);
-        self.is_restart = join::has_log(&self.config);
-        Ok(())
+    /// When etcd's data cannot be taken over, or a peer is too old.
+    pub async fn check_restart(&self) -> Result<(), FatalError> {
+        if join::has_log(&self.config) {
+            join::check_restart(&self.config, &self.client).await
+        } else {
+            Ok(())
+        }
+    }
+
+    /// For an extra that manages the membership: sets the cluster that a member without a log belongs to.
+    pub fn set_joining(&mut self, joining: Option<Joining>) {
+        self.joining = joining;
+    }
+
+    /// The HTTP client for requests to peers.
+    pub fn peer_client(&self) -> &PeerClient {
+        &self.client
     }
 
     /// The configuration, with the initial cluster that discovery found.
@@ -115,33 +101,36 @@ impl PreparedNode {
         self.tls.for_metrics(&self.config)
     }
 
-    /// Opens or creates the data directory, with the engine of `factory` if there is one. With an external
-    /// database, loads the state from there instead, and waits while it is unreachable.
+    /// Takes the log that `open` yields, in place of raft and the data directory.
+    ///
+    /// # Errors
+    /// As `open`.
+    pub async fn open_log(
+        self,
+        open: impl Future<Output = Result<OpenedLog, FatalError>>,
+    ) -> Result<OpenedNode, FatalError> {
+        self.enable_tracing()?;
+        Ok(OpenedNode { data: Data::Log(Box::new(open.await?)), prepared: self, agreement: None })
+    }
+
+    fn enable_tracing(&self) -> Result<(), SettingError> {
+        self.config
+            .observe
+            .tracing
+            .as_ref()
+            .map_or(Ok(()), |tracing| Ok(self.metrics.traces.enable(tracing)?))
+    }
+
+    /// Opens or creates the data directory, with the engine of `factory` if there is one.
     ///
     /// # Errors
     /// When the directory is in use or damaged, or the peers show that its data are stale or a copy.
     pub async fn open(mut self, factory: Option<Arc<dyn EngineFactory>>) -> Result<OpenedNode, FatalError> {
-        while self.pending_member.is_some() {
-            self.wait_for_cluster().await?;
-        }
+        self.enable_tracing()?;
         let config = &self.config;
-        if let Some(tracing) = &config.observe.tracing {
-            self.metrics.traces.enable(tracing).map_err(SettingError::from)?;
-        }
-        if config.datastore.endpoint.is_some() {
-            let loaded = datastore::load(config, lease_config(config)).await?;
-            return Ok(OpenedNode {
-                prepared: self,
-                data: Data::Datastore(Box::new(loaded)),
-                agreement: None,
-            });
-        }
+        let is_restart = join::has_log(config);
         let joining = self.joining.clone();
-        let mut options = BootOptions { joining, factory, ..boot_options(config, &self.metrics) };
-        if config.autopilot.is_some() {
-            // Only autopilot bootstraps the cluster, never `--initial-cluster`.
-            (options.joining, options.cluster.state) = (autopilot::joining(config)?, ClusterState::Existing);
-        }
+        let options = BootOptions { joining, factory, ..boot_options(config, &self.metrics) };
         let cache_limit_bytes = MemoryBudget::of(config).cache_bytes();
         let has_quorum = quorum::blocking_probe(self.client.clone(), config.raft.request_timeout());
         let address = Address::of(config);
@@ -151,10 +140,9 @@ impl PreparedNode {
         let booted = tokio::task::spawn_blocking(open).await??;
         self.config.member.force_new_cluster = booted.is_forced;
         let config = &self.config;
-        if self.is_restart && !booted.is_forced {
+        if is_restart && !booted.is_forced {
             Returning::new(&booted).verify(config, &self.client).await?;
         }
-        MemberFiles::of(config).opened(config, &booted)?;
         let agreement = RestoreAgreement::load(booted.stop_export.snap_dir.path(), &booted);
         Ok(OpenedNode { prepared: self, data: Data::Files(Box::new(booted), Box::new(options)), agreement })
     }
@@ -170,13 +158,25 @@ pub struct OpenedNode {
 enum Data {
     /// The options are those with which the files were opened.
     Files(Box<Booted>, Box<BootOptions>),
-    Datastore(Box<Loaded>),
+    Log(Box<OpenedLog>),
 }
 
 impl OpenedNode {
     /// The member's settings and certificates.
     pub fn prepared(&self) -> &PreparedNode {
         &self.prepared
+    }
+
+    /// This member's id, its cluster's id, and the members that it knows of.
+    pub fn membership(&self) -> (u64, u64, Vec<Member>) {
+        match &self.data {
+            Data::Files(booted, _) => (
+                booted.member_id,
+                booted.cluster_id,
+                [booted.machine.members().list(), booted.remotes.clone()].concat(),
+            ),
+            Data::Log(log) => (log.member_id, log.cluster_id, log.machine.members().list()),
+        }
     }
 
     /// Present if the member was restored as one of several. Its peers may ask for its vote at any later time.
@@ -220,20 +220,22 @@ impl OpenedNode {
     }
 
     /// Starts the member's threads, and its tasks on the current tokio runtime. They carry heartbeats and
-    /// votes, so clients are best served on another one.
+    /// votes, so clients are best served on another one. `plug_in` creates its extras.
     ///
     /// # Errors
     /// When the token settings are unusable, or a thread cannot be started.
-    pub fn run(self) -> Result<RunningNode, FatalError> {
+    pub fn run(self, plug_in: impl FnOnce(&Host) -> Vec<Arc<dyn Extra>>) -> Result<RunningNode, FatalError> {
         let PreparedNode { config, tls, metrics, .. } = self.prepared;
-        let committed = if let Data::Files(booted, _) = &self.data { booted.node.commit() } else { 0 };
-        let (started, stop_export) = match self.data {
+        match self.data {
             Data::Files(booted, _) => {
-                let (started, stop_export) = run(&config, *booted, metrics, tls.dialer)?;
-                (started, Some(stop_export))
+                let committed = booted.node.commit();
+                let (started, stop_export) = run(&config, *booted, metrics, tls.dialer, Box::new(plug_in))?;
+                Ok(RunningNode::new(started, Some(stop_export), committed, config))
             }
-            Data::Datastore(loaded) => (run_on_datastore(&config, *loaded, metrics, tls.dialer)?, None),
-        };
-        Ok(RunningNode::new(started, stop_export, committed, config))
+            Data::Log(log) => {
+                let started = run_on(&config, *log, metrics, tls.dialer, Box::new(plug_in))?;
+                Ok(RunningNode::new(started, None, 0, config))
+            }
+        }
     }
 }

@@ -3,7 +3,7 @@
 //! The parts are fixed, so that none can starve another: a full write buffer never keeps a response from
 //! leaving.
 
-use oxetcd_config::{Config, DatastoreConfig};
+use oxetcd_config::Config;
 use oxetcd_hooks::Limit;
 use std::path::{Path, PathBuf};
 
@@ -31,19 +31,9 @@ pub fn async_workers(config: &Config) -> usize {
     given.unwrap_or_else(|| MemoryBudget::of(config).threads()).max(MIN_THREADS)
 }
 
-/// The capacity of the cache of an external database's records. The memory budget caps the default, but not a
-/// configured size.
-pub fn datastore_cache_bytes(config: &Config) -> u64 {
-    let datastore = &config.datastore;
-    let is_chosen =
-        datastore.is_cache_flag_set || datastore.cache_bytes != DatastoreConfig::default().cache_bytes;
-    let limit_bytes = if is_chosen { u64::MAX } else { MemoryBudget::of(config).cache_bytes() as u64 };
-    datastore.cache_bytes.min(limit_bytes)
-}
-
 /// The memory for work in flight.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct MemoryBudget {
+pub struct MemoryBudget {
     pub(crate) total_bytes: usize,
 }
 
@@ -57,7 +47,8 @@ impl MemoryBudget {
         MemoryBudget { total_bytes: bytes as usize }
     }
 
-    pub(crate) fn of(config: &Config) -> Self {
+    /// The budget of a member with these settings.
+    pub fn of(config: &Config) -> Self {
         MemoryBudget::new(config.limits.memory_budget_bytes)
     }
 
@@ -77,7 +68,7 @@ impl MemoryBudget {
     }
 
     /// The most that an engine's cache takes by default, in addition to the budget.
-    pub(crate) fn cache_bytes(self) -> usize {
+    pub fn cache_bytes(self) -> usize {
         self.total_bytes / 2
     }
 
@@ -118,7 +109,7 @@ impl MemoryBudget {
     }
 
     /// The memory for applied changes that the engine does not have yet.
-    pub(crate) fn write_buffer_bytes(self) -> usize {
+    pub fn write_buffer_bytes(self) -> usize {
         Limit::WriteBufferBytes.cap((self.total_bytes / 4).min(MAX_WRITE_BUFFER_BYTES))
     }
 
@@ -163,7 +154,7 @@ fn free_bytes(read: &dyn Fn(&Path) -> Option<String>) -> Option<u64> {
 }
 
 /// The most resident memory that this process has had.
-pub(crate) fn peak_memory_bytes() -> Option<u64> {
+pub fn peak_memory_bytes() -> Option<u64> {
     kib_field(&std::fs::read_to_string("/proc/self/status").ok()?, "VmHWM:")
 }
 
@@ -241,16 +232,6 @@ mod tests {
     fn threads_follow_the_budget_and_the_cores() {
         let threads = |mib: u64, cores| MemoryBudget::new(Some(mib << 20)).threads_on(cores);
         assert_eq!([threads(16, 64), threads(256, 64), threads(4096, 64), threads(4096, 1)], [2, 8, 64, 2]);
-    }
-
-    #[test]
-    fn datastore_cache_scales_with_memory_budget_unless_set() {
-        let cache_mib = |flags: &str| {
-            datastore_cache_bytes(&Config::parse_flags(flags.split(' ').map(str::to_owned)).unwrap()) >> 20
-        };
-        assert_eq!(cache_mib("--memory-budget-bytes=67108864"), 32);
-        assert_eq!(cache_mib("--memory-budget-bytes=1073741824"), 256);
-        assert_eq!(cache_mib("--memory-budget-bytes=67108864 --datastore-cache-bytes=268435456"), 256);
     }
 
     #[test]

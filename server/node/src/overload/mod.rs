@@ -7,8 +7,7 @@ mod memory;
 mod watch_backpressure;
 
 pub(crate) use client::Client;
-pub(crate) use memory::{MemoryBudget, peak_memory_bytes};
-pub use memory::{async_workers, datastore_cache_bytes, free_memory_bytes};
+pub use memory::{MemoryBudget, async_workers, free_memory_bytes, peak_memory_bytes};
 pub(crate) use oxetcd_admission::ClientId;
 pub(crate) use watch_backpressure::StreamLag;
 

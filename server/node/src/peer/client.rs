@@ -24,7 +24,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Sends HTTP requests to other members.
 #[derive(Clone)]
-pub(crate) struct PeerClient(Client<Dialer, Full<Bytes>>);
+pub struct PeerClient(Client<Dialer, Full<Bytes>>);
 
 #[derive(Clone)]
 struct Executor(Handle);
@@ -37,7 +37,7 @@ impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for Executo
 
 /// A request, without its destination.
 #[derive(Clone, Debug)]
-pub(crate) struct PeerRequest {
+pub struct PeerRequest {
     method: Method,
     path: String,
     headers: HeaderMap,
@@ -48,7 +48,7 @@ pub(crate) struct PeerRequest {
 
 /// A response of any status.
 #[derive(Clone, Debug)]
-pub(crate) struct PeerResponse {
+pub struct PeerResponse {
     /// Its status.
     pub status: StatusCode,
     /// Its headers.
@@ -59,7 +59,7 @@ pub(crate) struct PeerResponse {
 
 /// Why a request got no response.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum PeerRequestError {
+pub enum PeerRequestError {
     /// The member's URL is missing or invalid.
     #[error("invalid peer URL: {0:?}")]
     Url(String),
@@ -107,12 +107,12 @@ impl PeerRequest {
     }
 
     /// A GET of `path`, which may include a query.
-    pub(crate) fn get(path: &str) -> Self {
+    pub fn get(path: &str) -> Self {
         PeerRequest::new(Method::GET, path, Bytes::new())
     }
 
     /// A POST of `body`.
-    pub(crate) fn post(path: &str, content_type: &'static str, body: impl Into<Bytes>) -> Self {
+    pub fn post(path: &str, content_type: &'static str, body: impl Into<Bytes>) -> Self {
         let request = PeerRequest::new(Method::POST, path, body.into());
         request.with_header(header::CONTENT_TYPE, HeaderValue::from_static(content_type))
     }
@@ -130,7 +130,7 @@ impl PeerRequest {
     }
 
     /// Sets the cluster id, so that members of other clusters reject the request.
-    pub(crate) fn within_cluster(self, cluster_id: u64) -> Self {
+    pub fn within_cluster(self, cluster_id: u64) -> Self {
         // Hex digits are always a valid header value.
         match HeaderValue::from_str(&format!("{cluster_id:x}")) {
             Ok(id) => self.with_header(HeaderName::from_static("x-etcd-cluster-id"), id),
@@ -139,12 +139,12 @@ impl PeerRequest {
     }
 
     /// Sets the timeout.
-    pub(crate) fn within(self, timeout: Duration) -> Self {
+    pub fn within(self, timeout: Duration) -> Self {
         PeerRequest { timeout, ..self }
     }
 
     /// Sets the response size limit.
-    pub(crate) fn at_most(self, limit_bytes: usize) -> Self {
+    pub fn at_most(self, limit_bytes: usize) -> Self {
         PeerRequest { limit_bytes, ..self }
     }
 
@@ -199,11 +199,7 @@ impl PeerClient {
     ///
     /// # Errors
     /// If there is no response. An error status is not an error here.
-    pub(crate) async fn ask(
-        &self,
-        base: &str,
-        request: &PeerRequest,
-    ) -> Result<PeerResponse, PeerRequestError> {
+    pub async fn ask(&self, base: &str, request: &PeerRequest) -> Result<PeerResponse, PeerRequestError> {
         let http_request = request.to_http(base)?;
         let asked =
             tokio::time::timeout(request.timeout, self.exchange(base, http_request, request.limit_bytes));
@@ -251,7 +247,7 @@ impl PeerClient {
 
 impl PeerResponse {
     /// The first KiB of the body without trailing whitespace, for logs and errors.
-    pub(crate) fn text(&self) -> String {
+    pub fn text(&self) -> String {
         let start = &self.body[..self.body.len().min(1024)];
         String::from_utf8_lossy(start).trim_end().to_owned()
     }

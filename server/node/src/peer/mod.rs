@@ -2,8 +2,10 @@
 
 mod client;
 mod dial;
+mod link;
 pub mod routes;
 
 pub(crate) use client::mention_proxy;
-pub(crate) use client::{PeerClient, PeerRequest, PeerRequestError, PeerResponse};
+pub use client::{PeerClient, PeerRequest, PeerRequestError, PeerResponse};
 pub(crate) use dial::Dialer;
+pub use link::PeerLink;

@@ -19,9 +19,6 @@ pub const V2_FROM_ETCD: &str = "from-etcd";
 /// The header of that answer with the member's v2 index. A member that sends it also adopts the index that a
 /// write carries.
 pub const V2_INDEX_HEADER: &str = "x-oxetcd-v2-index";
-/// Returns a process's autopilot report. A POST of peer URLs asks for theirs to be fetched. etcd does not
-/// have this route.
-pub const AUTOPILOT: &str = "/autopilot";
 /// Exchanges the votes on a restored cluster's revision. Only members that take part in that have this route.
 pub const RESTORE: &str = "/members/restore";
 /// Returns a member's term and the speed of its disk, even while that hangs. etcd does not have this route.

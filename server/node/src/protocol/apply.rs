@@ -57,7 +57,7 @@ pub trait ApplyHost {
     fn respond(&self, outcomes: Vec<(u64, Kind, Outcome)>);
 }
 
-/// Sees each entry of one batch before any client does, for the metrics and the archive.
+/// Sees each entry of one batch before any client does, for the metrics and the extras.
 pub trait BatchObserver: Sized {
     /// Sees an applied request.
     fn entry(&mut self, _at: Applied, _data: &Bytes, _id: u64, _outcome: &Outcome, _effects: &Effects) {}

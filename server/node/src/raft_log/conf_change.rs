@@ -11,14 +11,14 @@ use oxetcd_consensus::{
     raftpb::{ConfChange, Entry},
 };
 use oxetcd_datadir::members::{InvalidChange, decode_change};
-pub(crate) use oxetcd_datadir::{encode_state, members::encode_change as encode};
+pub use oxetcd_datadir::{encode_state, members::encode_change as encode};
 use oxetcd_machine::{MemberChange, MemberRefusal, MemberSet};
 
 /// Decodes the change in an entry.
 ///
 /// # Errors
 /// When the entry is not a valid change.
-pub(crate) fn decode(entry: &Entry) -> Result<(ConfChange, MemberChange), FatalError> {
+pub fn decode(entry: &Entry) -> Result<(ConfChange, MemberChange), FatalError> {
     decode_change(entry).map_err(|error| {
         let source = match error {
             InvalidChange::Protobuf(error) => error.into(),

@@ -4,10 +4,11 @@
 //! log.
 
 mod backlog;
-pub(crate) mod conf_change;
+pub mod conf_change;
 #[cfg(feature = "failpoints")]
 mod failpoints;
 mod inbox;
+mod outgoing_snapshot;
 mod peer_gate;
 mod peer_host;
 mod pending_reads;

@@ -4,12 +4,11 @@
 //! components. `startup` imports every worker and handle, so none of them can name [`Components`] without an
 //! import cycle, which `cargo xtask tidy` refuses.
 
-use super::{Parts, with_raft};
+use super::Parts;
 use crate::{
     FatalError,
     authn::Logins,
     authz::Authorizer,
-    autopilot::Autopilot,
     clock::Clock,
     cluster_view::ClusterView,
     coordination::origin::FirstV2Write,
@@ -22,16 +21,19 @@ use crate::{
     log_client::LogClient,
     log_sink::LogSink,
     overload::{Admission, MemoryBudget},
-    peer::PeerClient,
+    peer::{Dialer, PeerClient, PeerLink},
     sharing::Sharing,
     tasks::{Shutdown, Tasks},
-    timeline::Timeline,
 };
 use crossbeam_channel::Sender;
 use oxetcd_config::Config;
 use oxetcd_metrics::Metrics;
+use oxetcd_peer::{PeerConfig, PeerHost, Peers};
 use oxetcd_watch::Hub;
-use std::sync::{Arc, Weak};
+use std::{
+    sync::{Arc, Weak},
+    time::Duration,
+};
 
 /// The components of a running member. A component holds only components that are listed before it, so their
 /// reference counts form no cycle. The order in which they are dropped does not matter.
@@ -48,9 +50,6 @@ pub(crate) struct Components {
     pub(crate) authorizer: Arc<Authorizer>,
     pub(crate) leases: Arc<LeaseManager>,
     pub(crate) integrity: Arc<Integrity>,
-    pub(crate) timeline: Arc<Timeline>,
-    /// Present with `--autopilot`.
-    pub(crate) autopilot: Option<Arc<Autopilot>>,
     pub(crate) reads: Arc<ReadPath>,
     pub(crate) writes: WritePath,
     /// The watch hub, which its threads own. New watch streams fail once those have ended.
@@ -79,7 +78,7 @@ impl Components {
         let admission = Arc::new(Admission::new(memory, &metrics));
         let database = Arc::new(Database::new(
             member_id,
-            parts.snap_dir,
+            parts.raft.snap_dir,
             machine,
             config.storage.quota_bytes,
             shutdown.clone(),
@@ -106,18 +105,15 @@ impl Components {
 
         // The sink needs the cluster's transport, and the transport delivers to the sink by a weak reference.
         let sink = Arc::new_cyclic(|sink: &Weak<LogSink>| {
-            let host = (parts.peer_inbox, parts.peer_host);
-            let peers = with_raft::transport(
-                config,
-                (member_id, cluster_id),
-                (sink.clone(), Arc::downgrade(&log)),
-                host,
-                memory,
-                &metrics,
-                &dialer,
-            );
+            let link = PeerLink {
+                sink: sink.clone(),
+                client: Arc::downgrade(&log),
+                id: member_id,
+                metrics: metrics.clone(),
+            };
+            let peers = transport(config, (member_id, cluster_id), (parts.peer_host)(link), &dialer);
             let cluster = Arc::new(ClusterView::new(
-                parts.alone_at,
+                parts.raft.alone_at,
                 peers,
                 PeerClient::on_this_runtime(dialer),
                 database.clone(),
@@ -164,15 +160,13 @@ impl Components {
             )),
             integrity: Arc::new(Integrity::new(
                 config,
-                parts.gate,
+                parts.raft.gate,
                 database.clone(),
                 log.clone(),
                 cluster.clone(),
                 tasks.clone(),
                 metrics.clone(),
             )),
-            timeline: Arc::new(Timeline::new(database.clone(), log.clone())),
-            autopilot: Autopilot::new(config, &database, &log, &cluster, &health, &metrics).map(Arc::new),
             reads: Arc::new(ReadPath::new(
                 database.clone(),
                 log.clone(),
@@ -203,6 +197,22 @@ impl Components {
             authorizer,
         })
     }
+}
+
+/// The peer transport, with no peers added yet.
+fn transport(
+    config: &Config,
+    (id, cluster_id): (u64, u64),
+    host: Arc<dyn PeerHost>,
+    dialer: &Dialer,
+) -> Peers {
+    let urls = config.cluster.advertise_peer.iter().map(ToString::to_string).collect();
+    let mut options = PeerConfig::new(id, cluster_id, urls, oxetcd_config::VERSION);
+    options.dial_timeout = Duration::from_secs(1) + config.raft.election_timeout();
+    options.read_timeout = config.raft.read_timeout;
+    options.write_timeout = config.raft.write_timeout;
+    options.connector = Arc::new(dialer.clone());
+    Peers::new(options, host, tokio::runtime::Handle::current())
 }
 
 /// Sets the metrics that never change.

@@ -3,49 +3,51 @@
 mod components;
 #[cfg(test)]
 pub(crate) mod tests;
-mod with_datastore;
 mod with_raft;
 
 pub(crate) use components::Components;
-pub(crate) use with_datastore::run_on_datastore;
 pub(crate) use with_raft::run;
 
 use crate::{
-    FatalError,
+    FatalError, LogLink, Node, OpenedLog, PeerLink,
     authn::Logins,
     bootstrap::{BootOptions, HeldDir},
     clock::Clock,
     database::Database,
+    extra::{Extra, Host},
     integrity::check_periodically,
     log::{ClusterRules, Log, Sink},
     peer::Dialer,
-    raft_log::{Inbox, MemberHost, PeerGate},
+    raft_log::PeerGate,
     space::{auto_defrag, quota},
     tasks::{self, monitor},
     workers::{
         ApplyLoop, AutoCompact, AutoDisarm, CommitLoop, CompactLoop, Install, LeadershipTransfer, LeaseLoop,
-        StoreHistory, Watching,
-        archiving::{self, Archive},
-        check_self, sample, watch_database, watch_leader,
+        StoreHistory, Watching, check_self, sample, watch_database, watch_leader,
     },
 };
-use oxetcd_config::Config;
+use oxetcd_config::{ClusterState, Config};
 use oxetcd_datadir::{EngineOptions, index_cache::IndexCache};
 use oxetcd_lease::LeaseConfig;
 use oxetcd_machine::Machine;
 use oxetcd_metrics::Metrics;
 use oxetcd_mvcc::Compaction;
 use oxetcd_peer::PeerHost;
-use std::{sync::Arc, thread::JoinHandle, time::Duration};
+use std::{mem::DropGuard, sync::Arc, thread::JoinHandle, time::Duration};
 
 /// The boot options that follow from the configuration.
 pub(crate) fn boot_options(config: &Config, metrics: &Arc<Metrics>) -> BootOptions {
+    let mut cluster = config.cluster.clone();
+    if config.delegated.membership {
+        // Only the extra bootstraps the cluster, never `--initial-cluster`.
+        cluster.state = ClusterState::Existing;
+    }
     BootOptions {
-        bootstraps_alone: config.autopilot.as_ref().is_some_and(|autopilot| autopilot.founders.len() == 1),
+        bootstraps_alone: config.delegated.bootstraps_alone,
         data_dir: config.member.data_dir.clone(),
         wal_dir: config.member.wal_dir.clone(),
         name: config.member.name.clone(),
-        cluster: config.cluster.clone(),
+        cluster,
         joining: None,
         force_new_cluster: config.member.force_new_cluster,
         backend: config.member.backend.clone(),
@@ -61,41 +63,73 @@ pub(crate) fn boot_options(config: &Config, metrics: &Arc<Metrics>) -> BootOptio
     }
 }
 
-pub(crate) fn lease_config(config: &Config) -> LeaseConfig {
+/// The settings of leases that follow from the configuration.
+pub fn lease_config(config: &Config) -> LeaseConfig {
     let min_ttl_s = (config.raft.election_ms * 3 / 2).div_ceil(1000) as i64;
     LeaseConfig { min_ttl_s, ..LeaseConfig::default() }
 }
 
-/// Wraps the transport's host, so that a log other than raft can receive the peers' messages.
-type WrapHost = Box<dyn FnOnce(MemberHost) -> Arc<dyn PeerHost>>;
+/// Creates the receiver of the peers' messages.
+type MakePeerHost = Box<dyn FnOnce(PeerLink) -> Arc<dyn PeerHost> + Send>;
 
-/// What differs between a member with raft and a member on an external database.
+/// Creates the extras of a member.
+pub(crate) type PlugIn<'a> = Box<dyn FnOnce(&Host) -> Vec<Arc<dyn Extra>> + 'a>;
+
+/// A log and the state that it has loaded.
 struct Parts {
     member_id: u64,
     cluster_id: u64,
     machine: Machine,
     /// A compaction that was interrupted.
     compaction: Option<Compaction>,
-    index_cache: Option<IndexCache>,
     log: Arc<dyn Log>,
     rules: ClusterRules,
-    /// Receives the raft messages of peers. With another log it is closed.
-    peer_inbox: Inbox,
-    peer_host: WrapHost,
+    peer_host: MakePeerHost,
+    raft: RaftParts,
+    metrics: Arc<Metrics>,
+    dialer: Dialer,
+}
+
+/// What only a member with raft and files of its own has.
+#[derive(Default)]
+struct RaftParts {
     snap_dir: Option<HeldDir>,
+    index_cache: Option<IndexCache>,
+    install: Option<Install>,
     gate: Option<Arc<PeerGate>>,
     /// After a forced start, the index of the entry that removes the last other member.
     alone_at: Option<u64>,
-    metrics: Arc<Metrics>,
-    dialer: Dialer,
 }
 
 /// A member whose loops run.
 pub(crate) struct Started {
     pub(crate) member: Arc<Components>,
-    pub(crate) archive: Option<Archive>,
+    pub(crate) extras: Arc<[Arc<dyn Extra>]>,
     pub(crate) threads: Vec<JoinHandle<()>>,
     pub(crate) watching: Watching,
+}
+
+/// Starts the loops of a member on a log other than raft.
+pub(crate) fn run_on(
+    config: &Config,
+    opened: OpenedLog,
+    metrics: Arc<Metrics>,
+    dialer: Dialer,
+    plug_in: PlugIn<'_>,
+) -> Result<Started, FatalError> {
+    let OpenedLog { member_id, cluster_id, machine, compaction, rules, log, peer_host, run } = opened;
+    let raft = RaftParts::default();
+    let parts =
+        Parts { member_id, cluster_id, machine, compaction, log, rules, peer_host, raft, metrics, dialer };
+    start(config, parts, plug_in, |member| {
+        let link = LogLink {
+            sink: member.sink.clone(),
+            peers: member.cluster.transport().clone(),
+            metrics: member.metrics.clone(),
+            client: member.log.clone(),
+        };
+        ("log", move || run(link))
+    })
 }
 
 /// Starts the workers. `prepare_log` returns the name and the loop of the log's thread; the other threads end
@@ -103,15 +137,15 @@ pub(crate) struct Started {
 fn start<L: FnOnce() + Send + 'static>(
     config: &Config,
     mut parts: Parts,
-    install: Install,
+    plug_in: PlugIn<'_>,
     prepare_log: impl FnOnce(&Components) -> (&'static str, L),
 ) -> Result<Started, FatalError> {
     let (apply_queue, committed) = crossbeam_channel::unbounded();
     let compaction = parts.compaction.take();
-    let index_cache = parts.index_cache.take();
+    let index_cache = parts.raft.index_cache.take();
+    let install = parts.raft.install.take();
     // Settings that can be wrong are checked before the transport dials any peer.
     let logins = Logins::from_config(config)?;
-    let archive = archiving::open(config, &parts.metrics, &parts.machine)?;
     let clock = Clock::start();
     let mut member = Components::assemble(config, parts, logins, clock, apply_queue)?;
     let watching = Watching::start(&member.tasks, Arc::new(history(&member.database)))?;
@@ -130,13 +164,14 @@ fn start<L: FnOnce() + Send + 'static>(
     sample(metrics, database, log, admission, &hub);
     // The stored limits are in force before the first request.
     member.sharing.refresh();
+    let extras: Arc<[_]> = plug_in(&Host { node: Node(member.clone()) }).into();
     let apply = ApplyLoop {
         database: database.clone(),
         log: log.clone(),
         cluster: member.cluster.clone(),
         logins: member.authorizer.logins().clone(),
         sharing: member.sharing.clone(),
-        archiver: archive.as_ref().map(|archive| archive.archiver.clone()),
+        extras: extras.clone(),
         metrics: metrics.clone(),
         clock,
         write_buffer_bytes: admission.memory.write_buffer_bytes(),
@@ -150,14 +185,14 @@ fn start<L: FnOnce() + Send + 'static>(
     let apply = apply.start(tasks)?;
     let (name, run_log) = prepare_log(&member);
     // Also after a panic, or without a thread: the member could not stop otherwise.
-    let closing = scopeguard::guard(sink.clone(), |sink| sink.close());
+    let closing = DropGuard::new(sink.clone(), |sink| sink.close());
     let log = tasks.essential_thread(name, move || {
         let _closing = closing;
         run_log();
     })?;
     spawn_tasks(config, &member, clock);
     spawn_monitors(config, &member);
-    Ok(Started { member, archive, threads: vec![log, apply, commit, compact], watching })
+    Ok(Started { member, extras, threads: vec![log, apply, commit, compact], watching })
 }
 
 fn history(database: &Arc<Database>) -> StoreHistory {
@@ -190,15 +225,16 @@ fn spawn_monitors(config: &Config, member: &Components) {
     let transfer = leadership_transfer(member);
     // Where members share their records, the log makes a leader that cannot store them step down.
     let may_transfer = config.features.enabled("SlowDiskHandover") && database.has_own_records();
+    let location = match &config.delegated.log {
+        Some(external) => format!("--{}", external.flag),
+        None => config.member.dir().snap().display().to_string(),
+    };
     monitor!(
         tasks,
         "hung-database",
-        [database, log, transfer],
-        watch_database(&database, &log, &transfer, may_transfer)
+        [database, log, transfer, location],
+        watch_database(&database, &log, &transfer, may_transfer, &location)
     );
-    if let Some(autopilot) = &member.autopilot {
-        monitor!(tasks, "autopilot", [autopilot], autopilot.run());
-    }
     let Components { sharing, hub, .. } = member;
     monitor!(tasks, "offenders", [sharing, hub], sharing.name_offenders(hub));
     let integrity = &member.integrity;
@@ -211,7 +247,9 @@ fn spawn_monitors(config: &Config, member: &Components) {
         [integrity],
         check_periodically(&integrity, interval, compacted_interval)
     );
-    if let Some(thresholds) = config.auto_defrag.filter(|_| database.has_own_records()) {
+    if let Some(thresholds) = config.auto_defrag
+        && database.has_own_records()
+    {
         monitor!(
             tasks,
             "auto-defrag",
@@ -249,7 +287,6 @@ fn leadership_transfer(member: &Components) -> LeadershipTransfer {
         cluster: member.cluster.clone(),
         health: member.health.clone(),
         metrics: member.metrics.clone(),
-        has_autopilot: member.autopilot.is_some(),
     }
 }
 

@@ -1,6 +1,6 @@
 //! The member over a log that is not raft: the real apply loop, workers and handles need only the trait.
 
-use super::{Parts, Started, start};
+use super::{Parts, RaftParts, Started, start};
 use crate::{
     Context, Error, FatalError, Node,
     bootstrap::HeldDir,
@@ -11,7 +11,7 @@ use crate::{
     },
     log_sink::LogSink,
     peer::Dialer,
-    raft_log::Inbox,
+    raft_log::{Inbox, PeerGate},
 };
 use bytes::Bytes;
 use futures::{StreamExt, stream};
@@ -193,7 +193,7 @@ async fn the_directory_is_closed_before_the_engine_is_released() -> Outcome {
         descriptors.filter_map(|entry| entry.path().read_link().ok()).any(|target| target == path)
     };
     let (sender, was_open_at_release) = std::sync::mpsc::channel();
-    let probe = scopeguard::guard(is_open.clone(), move |is_open| _ = sender.send(is_open()));
+    let probe = std::mem::DropGuard::new(is_open.clone(), move |is_open| _ = sender.send(is_open()));
     let buffer = Arc::new(Buffer::new(Arc::new(Memory::new())));
     // The buffer drops its observer when it is released.
     buffer.observe_commits(move |_| _ = std::hint::black_box(&probe));
@@ -217,6 +217,8 @@ fn parts(
     buffer: Arc<Buffer>,
     log: Arc<MemoryLog>,
 ) -> Result<Parts, Box<dyn std::error::Error>> {
+    let inbox = Inbox::new().0;
+    let gate = PeerGate::new(config, inbox.clone(), None, false).0;
     Ok(Parts {
         member_id: ID,
         cluster_id: 1,
@@ -224,12 +226,8 @@ fn parts(
         compaction: None,
         log,
         rules: ClusterRules { has_quorum: true, admits_etcd: true },
-        index_cache: None,
-        peer_inbox: Inbox::new().0,
-        peer_host: Box::new(|host| Arc::new(host)),
-        gate: None,
-        alone_at: None,
-        snap_dir: Some(HeldDir::open(&config.member.data_dir)?),
+        peer_host: super::with_raft::peer_host(config, inbox, gate),
+        raft: RaftParts { snap_dir: Some(HeldDir::open(&config.member.data_dir)?), ..RaftParts::default() },
         metrics: Metrics::new(config.observe.metrics),
         dialer: Dialer::default(),
     })
@@ -251,9 +249,8 @@ async fn with_member_and_flags(
     let log = Arc::new(MemoryLog::default());
     let parts = parts(&config, buffer, log.clone())?;
     let (running, stopped) = std::sync::mpsc::channel::<()>();
-    let install = Box::new(|_: &_, _: &_, _: &_| unreachable!("this log sends no snapshots"));
     let Started { member, threads, watching: _watching, .. } =
-        start(&config, parts, install, |_| ("log", move || _ = stopped.recv()))?;
+        start(&config, parts, Box::new(|_| Vec::new()), |_| ("log", move || _ = stopped.recv()))?;
     let sink = member.sink.clone();
     log.sink.get_or_init(|| Arc::downgrade(&sink));
     sink.report(Event::Term(TERM));

@@ -1,12 +1,12 @@
 //! Assembles a member whose log is raft.
 
-use super::{Parts, Started, WrapHost, lease_config, spawn_disk_monitors, start};
+use super::{MakePeerHost, Parts, PlugIn, RaftParts, Started, lease_config, spawn_disk_monitors, start};
 use crate::{
     FatalError,
     bootstrap::{Booted, StopExport, markers},
     coordination::data_loss::listen_if_alone,
     integrity::admit_peers,
-    log::{ClusterRules, Sink},
+    log::ClusterRules,
     log_client::LogClient,
     overload::MemoryBudget,
     peer::Dialer,
@@ -25,11 +25,10 @@ use oxetcd_consensus::{
 use oxetcd_datadir::OldExport;
 use oxetcd_gate::Refusal;
 use oxetcd_metrics::Metrics;
-use oxetcd_peer::{PeerConfig, Peers};
 use parking_lot::Mutex;
 use std::{
     sync::{
-        Arc, Weak,
+        Arc,
         atomic::{AtomicBool, AtomicU64},
     },
     time::Duration,
@@ -41,6 +40,7 @@ pub(crate) fn run(
     mut booted: Booted,
     metrics: Arc<Metrics>,
     dialer: Dialer,
+    plug_in: PlugIn<'_>,
 ) -> Result<(Started, StopExport), FatalError> {
     let old_export = OldExport::find(&booted.home, &**booted.machine.buffer().engine())?;
     booted.stop_export.access = old_export.as_ref().map(OldExport::access);
@@ -48,7 +48,7 @@ pub(crate) fn run(
     let snap_dir = booted.stop_export.snap_dir.clone();
     let stored = markers::read(snap_dir.path());
     let (gate, senders) = PeerGate::new(config, inbox.clone(), stored.refusal_of_data(), booted.is_restored);
-    let host_gate = Some(gate.clone());
+    let peer_host = peer_host(config, inbox.clone(), gate.clone());
     listen_if_alone(config, &mut booted)?;
     let schedule = Snapshots {
         index: booted.snapshots.index,
@@ -80,21 +80,25 @@ pub(crate) fn run(
         cluster_id: booted.cluster_id,
         machine: booted.machine,
         compaction: booted.compaction,
-        index_cache: Some(booted.index_cache),
-        log: Arc::new(RaftLog { inbox: inbox.clone(), snapshotter }),
+        log: Arc::new(RaftLog { inbox, snapshotter }),
         rules: ClusterRules { has_quorum: true, admits_etcd: true },
-        peer_inbox: inbox,
-        peer_host: Box::new(|host| Arc::new(MemberHost { gate: host_gate, ..host })),
-        snap_dir: Some(snap_dir),
-        gate: Some(gate.clone()),
-        alone_at: booted.is_forced.then(|| booted.node.commit()),
+        peer_host,
+        raft: RaftParts {
+            snap_dir: Some(snap_dir),
+            index_cache: Some(booted.index_cache),
+            install: Some(install),
+            gate: Some(gate.clone()),
+            alone_at: booted.is_forced.then(|| booted.node.commit()),
+        },
         metrics,
         dialer,
     };
-    let started = start(config, parts, install, |member| {
+    let started = start(config, parts, plug_in, |member| {
         // This is the last moment before entries are applied, so a start that was refused earlier leaves `db`
         // for etcd.
-        if let Some(export) = old_export.filter(|_| member.database.check_files().is_ok()) {
+        if let Some(export) = old_export
+            && member.database.check_files().is_ok()
+        {
             export.remove();
         }
         // A joining member's log does not name its peers yet.
@@ -126,27 +130,10 @@ pub(crate) fn run(
     Ok((started, booted.stop_export))
 }
 
-/// The peer transport, with no peers added yet.
-pub(super) fn transport(
-    config: &Config,
-    (id, cluster_id): (u64, u64),
-    (sink, client): (Weak<dyn Sink>, Weak<LogClient>),
-    (inbox, wrap_host): (Inbox, WrapHost),
-    memory: MemoryBudget,
-    metrics: &Arc<Metrics>,
-    dialer: &Dialer,
-) -> Peers {
-    let urls = config.cluster.advertise_peer.iter().map(ToString::to_string).collect();
-    let snap_dir = config.member.data_dir.join("member").join("snap");
-    let backlog = BacklogLimit::new(memory.follower_backlog_bytes());
-    let host =
-        MemberHost { sink, client, inbox, gate: None, id, snap_dir, metrics: metrics.clone(), backlog };
-    let mut options = PeerConfig::new(id, cluster_id, urls, oxetcd_config::VERSION);
-    options.dial_timeout = Duration::from_secs(1) + config.raft.election_timeout();
-    options.read_timeout = config.raft.read_timeout;
-    options.write_timeout = config.raft.write_timeout;
-    options.connector = Arc::new(dialer.clone());
-    Peers::new(options, wrap_host(host), tokio::runtime::Handle::current())
+pub(super) fn peer_host(config: &Config, inbox: Inbox, gate: Arc<PeerGate>) -> MakePeerHost {
+    let snap_dir = config.member.dir().snap();
+    let backlog = BacklogLimit::new(MemoryBudget::of(config).follower_backlog_bytes());
+    Box::new(|member| Arc::new(MemberHost { member, inbox, gate, snap_dir, backlog }))
 }
 
 fn replica(

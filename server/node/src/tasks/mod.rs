@@ -139,7 +139,7 @@ pub(crate) fn job_thread<T: Send + 'static>(
 }
 
 /// Runs `work` on a thread that may block, as a part of the calling task: its panic is the caller's.
-pub(crate) async fn blocking(work: impl FnOnce() + Send + 'static) {
+pub async fn blocking(work: impl FnOnce() + Send + 'static) {
     // Any other error means that the runtime is shutting down.
     if let Err(Ok(panic)) = tokio::task::spawn_blocking(work).await.map_err(|error| error.try_into_panic()) {
         resume_unwind(panic);

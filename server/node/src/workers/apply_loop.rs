@@ -9,6 +9,7 @@
 
 use super::{
     CommitLoop, CompactLoop,
+    alarm_log::AlarmLog,
     apply_meter::{self, ApplyMeter},
 };
 use crate::{
@@ -17,6 +18,7 @@ use crate::{
     clock::Clock,
     cluster_view::ClusterView,
     database::{Database, is_unavailable},
+    extra::{self, Extra},
     log::{Committed, DecidedChange, Entry, Payload, Snapshot},
     log_client::LogClient,
     protocol::apply::{self, ApplyHost, BatchObserver},
@@ -25,17 +27,16 @@ use crate::{
 };
 use bytes::Bytes;
 use crossbeam_channel::Receiver;
-use oxetcd_api::etcdserverpb::AlarmMember;
-use oxetcd_archive::{Archiver, Batch};
 use oxetcd_auth::AuthStore;
 use oxetcd_hooks::{CodePath, Limit};
-use oxetcd_machine::{Alarms, AuthChange, Effects, Failure, Kind, Machine, Outcome, meta::Applied};
+use oxetcd_machine::{AuthChange, Effects, Failure, Kind, Machine, Outcome, meta::Applied};
 use oxetcd_metrics::Metrics;
 use oxetcd_mvcc::Compaction;
 use oxetcd_storage::Durability;
 use oxetcd_watch::Hub;
 use std::{
     io,
+    mem::DropGuard,
     sync::Arc,
     thread::JoinHandle,
     time::{Duration, Instant},
@@ -64,7 +65,7 @@ pub(crate) struct ApplyLoop {
     pub(crate) cluster: Arc<ClusterView>,
     pub(crate) logins: Arc<Logins>,
     pub(crate) sharing: Arc<Sharing>,
-    pub(crate) archiver: Option<Arc<Archiver>>,
+    pub(crate) extras: Arc<[Arc<dyn Extra>]>,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) clock: Clock,
     /// The size of the write buffer above which applying waits for the engine.
@@ -73,7 +74,8 @@ pub(crate) struct ApplyLoop {
     pub(crate) committed: Receiver<Option<Committed>>,
     pub(crate) commits: CommitLoop,
     pub(crate) compactions: CompactLoop,
-    pub(crate) install: Install,
+    /// `None` for a log that delivers no snapshots.
+    pub(crate) install: Option<Install>,
     pub(crate) hub: Arc<Hub>,
     /// The applied index that the log was last told.
     pub(crate) notified: u64,
@@ -84,7 +86,7 @@ impl ApplyLoop {
     pub(crate) fn start(self, tasks: &Tasks) -> io::Result<JoinHandle<()>> {
         // However the thread ends, even by a panic, readers that wait for an index must fail instead of
         // hanging.
-        let closing = scopeguard::guard(self.log.clone(), |log| log.applied_waits().close());
+        let closing = DropGuard::new(self.log.clone(), |log| log.applied_waits().close());
         let shutdown = tasks.shutdown().clone();
         tasks.essential_thread("apply", move || {
             let _closing = closing;
@@ -162,13 +164,12 @@ impl ApplyLoop {
         }
         #[cfg(feature = "failpoints")]
         oxetcd_hooks::failpoints::hit("applyBeforeOpenSnapshot");
-        // The archive is the continuous backup. This member cannot upload the entries that the snapshot
-        // replaces, and must note that before any reader sees the new state, or it would report that state as
-        // backed up. The note need not be durable, because after a restart the archive counts as unverified.
-        if let Some(archiver) = &self.archiver {
-            archiver.skip();
+        let applied = self.applied();
+        let install = self.install.as_mut().ok_or(FatalError::LogGap { applied, next: snapshot.index })?;
+        for extra in self.extras.iter() {
+            extra.before_snapshot();
         }
-        let compaction = (self.install)(&self.database, &self.cluster, snapshot)?;
+        let compaction = install(&self.database, &self.cluster, snapshot)?;
         tracing::info!("applySnapshot: opened snapshot backend");
         #[cfg(feature = "failpoints")]
         oxetcd_hooks::failpoints::hit("applyAfterOpenSnapshot");
@@ -202,7 +203,7 @@ impl ApplyLoop {
             cluster: &self.cluster,
             sharing: &self.sharing,
             machine: &machine,
-            archived: self.archiver.as_ref().map(|archiver| archiver.batch(&machine)),
+            extras: self.extras.iter().filter_map(|extra| extra.observe(&machine)).collect(),
             meter: ApplyMeter::new(&self.metrics, machine.store(), self.log.limits().warn_apply),
             full_at: machine.store().put_bytes() + Limit::BatchBytes.cap(BATCH_BYTES),
             has_changed_members: false,
@@ -296,12 +297,12 @@ impl ApplyHost for ApplyLoop {
     }
 }
 
-/// Measures and archives one batch, and ends it when it has grown large or slow.
+/// Measures one batch, shows it to the extras, and ends it when it has grown large or slow.
 struct Observer<'a> {
     cluster: &'a ClusterView,
     sharing: &'a Sharing,
     machine: &'a Machine,
-    archived: Option<Batch<'a>>,
+    extras: Vec<Box<dyn extra::Observer + 'a>>,
     meter: ApplyMeter<'a>,
     /// The store's count of put bytes at which the batch ends.
     full_at: u64,
@@ -310,16 +311,16 @@ struct Observer<'a> {
 
 impl BatchObserver for Observer<'_> {
     fn entry(&mut self, at: Applied, data: &Bytes, id: u64, outcome: &Outcome, effects: &Effects) {
-        if let Some(batch) = &mut self.archived {
-            batch.entry(at, data, id, outcome, effects);
+        for extra in &mut self.extras {
+            extra.entry(at, data, id, outcome, effects);
         }
         self.sharing.applied(effects);
         self.meter.note(data, outcome, effects);
     }
 
     fn change(&mut self, at: Applied, change: &DecidedChange) {
-        if let Some(batch) = &mut self.archived {
-            batch.conf_change(at, change.verdict.as_ref().ok(), &change.conf_state);
+        for extra in &mut self.extras {
+            extra.change(at, change);
         }
         self.has_changed_members = true;
     }
@@ -334,33 +335,8 @@ impl BatchObserver for Observer<'_> {
         if self.has_changed_members {
             self.cluster.update_role();
         }
-        if let Some(batch) = self.archived {
-            batch.finish();
+        for extra in self.extras {
+            extra.finish();
         }
-    }
-}
-
-// Logs the alarms that are raised and disarmed, whether by an entry, by a snapshot or before the start.
-
-/// The alarms that were logged as raised.
-#[derive(Default)]
-pub(super) struct AlarmLog(Vec<AlarmMember>);
-
-impl AlarmLog {
-    /// Logs the changes since the last call.
-    pub(super) fn update(&mut self, alarms: &Alarms) {
-        let raised = alarms.list(None);
-        if raised == self.0 {
-            return;
-        }
-        for new in raised.iter().filter(|alarm| !self.0.contains(alarm)) {
-            let from = format!("{:x}", new.member_id);
-            tracing::warn!(alarm = new.alarm().as_str_name(), from, "alarm raised");
-        }
-        for old in self.0.iter().filter(|alarm| !raised.contains(alarm)) {
-            let from = format!("{:x}", old.member_id);
-            tracing::warn!(alarm = old.alarm().as_str_name(), from, "alarm disarmed");
-        }
-        self.0 = raised;
     }
 }

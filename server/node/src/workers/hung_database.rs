@@ -15,17 +15,14 @@ const CHECKS_PER_WARNING: u32 = 120;
 /// The pause after an attempt to transfer leadership. A failed attempt delays writes for an election timeout.
 const CHECKS_PER_ATTEMPT: u32 = 60;
 
-/// Never returns.
+/// `location` names the database in the log.
 pub(crate) async fn watch_database(
     database: &Database,
     log: &LogClient,
     transfer: &LeadershipTransfer,
     may_transfer: bool,
+    location: &str,
 ) {
-    let location = match database.dir() {
-        Some(dir) => dir.display().to_string(),
-        None => "--datastore-endpoint".to_owned(),
-    };
     let mut has_warned = false;
     let mut next_attempt = 0;
     loop {
@@ -65,5 +62,5 @@ async fn successor(log: &LogClient, transfer: &LeadershipTransfer, committed: u6
     let needed = committed.max(log.progress().applied + 1);
     let able =
         answers.iter().map(|(report, _)| report).filter(|report| transfer.could_take_over(report, needed));
-    able.max_by_key(|report| report.priority).map(|report| report.id).filter(|_| leads())
+    if leads() { able.max_by_key(|report| report.priority).map(|report| report.id) } else { None }
 }

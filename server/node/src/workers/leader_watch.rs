@@ -17,7 +17,7 @@ pub(crate) fn watch_leader(
     cluster: Arc<ClusterView>,
     metrics: Arc<Metrics>,
 ) -> impl Future<Output = ()> {
-    let log = scopeguard::guard(log, |log| log.waiters().close());
+    let log = std::mem::DropGuard::new(log, |log| log.waiters().close());
     async move {
         let mut timer = tokio::time::interval(INTERVAL);
         timer.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);

@@ -10,9 +10,9 @@
 //!
 //! Each loop owns its part. It receives only the components that it uses.
 
+mod alarm_log;
 mod apply_loop;
 mod apply_meter;
-pub(crate) mod archiving;
 mod auto_compact;
 mod auto_disarm;
 mod commit_loop;

@@ -2,15 +2,14 @@
 //! decides.
 
 use crate::{
-    autopilot::{MemberFiles, record_action},
     cluster_view::ClusterView,
     coordination::transfer,
     health::{Health, MemberReport},
     log_client::LogClient,
 };
 use futures::future::join_all;
-use oxetcd_autopilot::{SlowLeader, Successor};
 use oxetcd_config::Config;
+use oxetcd_leadership::{SlowLeader, Successor};
 use oxetcd_metrics::Metrics;
 use std::{
     sync::Arc,
@@ -29,8 +28,6 @@ pub(crate) struct LeadershipTransfer {
     pub(crate) cluster: Arc<ClusterView>,
     pub(crate) health: Arc<Health>,
     pub(crate) metrics: Arc<Metrics>,
-    /// Whether a transfer counts as an action of autopilot.
-    pub(crate) has_autopilot: bool,
 }
 
 impl LeadershipTransfer {
@@ -54,7 +51,10 @@ impl LeadershipTransfer {
             let is_due = is_enabled && SlowLeader::is_slow(own_ms) && Instant::now() >= next_attempt;
             let answers = if is_due && still_leads() { self.ask_voters().await } else { Vec::new() };
             let decided = rule.decide(own_ms, &self.successors(&answers, before.committed));
-            let Some((to, cause)) = decided.filter(|_| still_leads()) else { continue };
+            let Some((to, cause)) = decided else { continue };
+            if !still_leads() {
+                continue;
+            }
             next_attempt = Instant::now() + ATTEMPT_INTERVAL;
             if self.health.is_leader_pinned() || answers.iter().any(|(report, _)| report.is_leader_pinned) {
                 tracing::warn!(
@@ -63,7 +63,7 @@ impl LeadershipTransfer {
                     "keeping the leadership despite a slow disk, because it was moved within ten minutes; use etcdctl move-leader"
                 );
             } else {
-                let wal_dir = MemberFiles::of(&config).wal_dir;
+                let wal_dir = config.member.wal_path();
                 self.transfer_to(to, &format!("{cause}: check the disk of {}", wal_dir.display())).await;
             }
         }
@@ -117,9 +117,6 @@ impl LeadershipTransfer {
         if let Err(error) = transfer(&self.log, to, self.log.limits().request_timeout).await {
             return tracing::warn!(%error, "leadership transfer failed");
         }
-        self.health.demote();
-        if self.has_autopilot {
-            record_action(&self.metrics, "slow_disk", to, reason);
-        }
+        self.health.demote(to, reason);
     }
 }

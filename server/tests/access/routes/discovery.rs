@@ -12,7 +12,7 @@ use crate::support::Server;
 use std::{collections::BTreeSet, path::Path};
 
 /// Source directories, and the paths below which their routers match strings.
-const SOURCES: [(&str, &[&str]); 8] = [
+const SOURCES: [(&str, &[&str]); 10] = [
     ("server/src/http", &["/", "/livez/", "/readyz/"]),
     ("server/src", &[]),
     ("server/node/src", &[]),
@@ -20,7 +20,9 @@ const SOURCES: [(&str, &[&str]); 8] = [
     ("server/gateway/src", &["/v3/", "/v3beta/"]),
     ("server/v2http/src", &["/v2/", "/v2/auth/"]),
     ("consensus/peer/src", &[]),
-    ("server/console/src", &["/console/"]),
+    ("extras/timeline/src", &[]),
+    ("extras/autopilot/member/src", &[]),
+    ("extras/console/src", &["/console/"]),
 ];
 
 /// The string literals without spaces in the Rust files below `dir`, but for those of unit tests.

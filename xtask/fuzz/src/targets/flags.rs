@@ -2,6 +2,7 @@
 
 use crate::MemoryBound;
 use oxetcd_config::{Config, shown_arguments};
+use oxetcd_server::config::ExtrasConfig;
 
 /// The heap limit.
 pub const MEMORY: MemoryBound = MemoryBound { factor: 128, constant_kib: 1024 };
@@ -21,5 +22,5 @@ fn parse(input: &[u8]) -> bool {
         }
     }
     shown_arguments(&flags);
-    Config::validate_flags(&flags, &env).is_ok()
+    Config::validate_flags::<ExtrasConfig>(&flags, &env).is_ok()
 }

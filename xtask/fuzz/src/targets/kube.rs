@@ -1,7 +1,8 @@
 //! The values that Kubernetes stores: protobuf, JSON and CBOR. What is decoded must be safe on a terminal.
 
 use crate::MemoryBound;
-use oxetcd_kube::{Decoded, is_printable};
+use oxetcd_gotext::words::is_printable;
+use oxetcd_kube::Decoded;
 
 /// The heap limit. The constant covers the schemas.
 pub const MEMORY: MemoryBound = MemoryBound { factor: 1024, constant_kib: 1024 };

@@ -67,7 +67,7 @@ impl Pods {
 }
 
 fn recorded_pod() -> Result<Vec<u8>> {
-    let objects = fs::read_to_string(paths::root().join("common/kube/tests/kube/stored.jsonl"))?;
+    let objects = fs::read_to_string(paths::root().join("extras/kube/tests/kube/stored.jsonl"))?;
     let mut objects = objects.lines().flat_map(serde_json::from_str::<serde_json::Value>);
     let pod = objects.find(|object| object["key"].as_str().is_some_and(|key| key.starts_with(PREFIX)));
     Ok(BASE64_STANDARD.decode(pod.context("no recorded pod")?["stored"].as_str().unwrap_or_default())?)

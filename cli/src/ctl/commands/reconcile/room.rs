@@ -7,7 +7,7 @@ use crate::ctl::Session;
 use futures::future::select_ok;
 use oxetcd_api::{LeaseId, etcdserverpb::LeaseTimeToLiveRequest};
 use oxetcd_client::Client;
-use oxetcd_diagnosis::clients::fetch;
+use oxetcd_client::internal::fetch_report;
 use oxetcd_sharing::{
     Kind, PutShape, Size,
     report::{LIMITS_PATH, LINEARIZABLE, LimitUse, Report},
@@ -55,7 +55,14 @@ async fn read_limits(session: &Session, client: &Client) -> Option<Report> {
     let token = client.token();
     let endpoints = client.responsive_endpoints();
     let fetches = endpoints.iter().map(|url| {
-        Box::pin(fetch(session.config(), url.trim(), token.as_deref(), &route, session.deadline()))
+        Box::pin(fetch_report(
+            session.config(),
+            url.trim(),
+            token.as_deref(),
+            &route,
+            session.deadline(),
+            |json| serde_json::from_slice::<oxetcd_sharing::report::Report>(json),
+        ))
     });
     select_ok(fetches).await.ok().map(|(report, _)| report)
 }

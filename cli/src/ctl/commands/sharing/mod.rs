@@ -17,8 +17,8 @@ use crate::{
 use futures::future::join_all;
 use oxetcd_api::etcdserverpb::{Member, MemberListRequest};
 use oxetcd_client::Client;
-pub(super) use oxetcd_diagnosis::clients::shown_user;
-use oxetcd_diagnosis::clients::{ReportError, fetch};
+pub(super) use oxetcd_client::internal::shown_user;
+use oxetcd_client::internal::{ReportError, fetch_report};
 use oxetcd_sharing::report::Report;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -67,7 +67,13 @@ impl Reports {
             if silent.contains(url) {
                 return (url, Err(ReportError::Timeout));
             }
-            (url, fetch(session.config(), url, token.as_deref(), route, session.deadline()).await)
+            (
+                url,
+                fetch_report(session.config(), url, token.as_deref(), route, session.deadline(), |json| {
+                    serde_json::from_slice::<oxetcd_sharing::report::Report>(json)
+                })
+                .await,
+            )
         });
         let fetched: BTreeMap<_, _> = join_all(fetches).await.into_iter().collect();
         let silent = fetched.iter().filter(|(_, report)| matches!(report, Err(ReportError::Timeout)));

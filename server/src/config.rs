@@ -1,0 +1,68 @@
+//! A member's settings, for [`Member::launch`](crate::Member::launch).
+
+pub use crate::extras::{ExtrasConfig, types::*};
+pub use oxetcd_config::{
+    AuthConfig, AutoCompaction, AutoDefragConfig, ClusterConfig, ClusterError, ClusterState,
+    Config as CoreConfig, ConfigError, Discovery, Exit, FeatureGates, Keepalive, LimitsConfig, ListenConfig,
+    MemberConfig, MetricsLevel, ObserveConfig, RaftConfig, SecurityConfig, SocketOptions, StorageConfig,
+    TlsConfig, TlsOptions, TlsVersion, TracingConfig, Url,
+};
+
+use std::ops::{Deref, DerefMut};
+
+/// The server's complete configuration. The fields of the [`CoreConfig`] can be used as its own.
+#[derive(Clone, Debug)]
+pub struct Config {
+    core: CoreConfig,
+    /// The settings of the extras.
+    pub extras: ExtrasConfig,
+}
+
+impl Config {
+    /// Loads the configuration from a command line (starting with the program name), an environment, and the
+    /// file that either may name.
+    ///
+    /// # Errors
+    /// When the program should print something and exit: help, the version, or an error.
+    pub fn load(args: &[String], env: &[(String, String)]) -> Result<Config, Exit> {
+        CoreConfig::load(args, env).map(|(core, extras)| Config { core, extras })
+    }
+
+    /// Parses flags of the `etcd` binary, such as `["--name=a", "--data-dir=/srv/a"]`, ignoring the
+    /// environment.
+    ///
+    /// # Errors
+    /// When a flag is invalid, or is `--help` or `--version`.
+    pub fn parse_flags(flags: impl IntoIterator<Item = impl Into<String>>) -> Result<Config, ConfigError> {
+        CoreConfig::parse_flags_with(flags).map(|(core, extras)| Config { core, extras })
+    }
+
+    /// The settings of the core, which reflect any change that a program has made to those of the extras.
+    pub(crate) fn core(&self) -> CoreConfig {
+        let mut core = self.core.clone();
+        core.delegated = self.extras.delegated();
+        core
+    }
+}
+
+impl Default for Config {
+    /// The configuration without any flags.
+    fn default() -> Self {
+        let (core, extras) = CoreConfig::default_with();
+        Config { core, extras }
+    }
+}
+
+impl Deref for Config {
+    type Target = CoreConfig;
+
+    fn deref(&self) -> &CoreConfig {
+        &self.core
+    }
+}
+
+impl DerefMut for Config {
+    fn deref_mut(&mut self) -> &mut CoreConfig {
+        &mut self.core
+    }
+}
