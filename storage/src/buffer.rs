@@ -76,6 +76,10 @@ impl Layer {
     }
 
     fn write(&mut self, table: Table, key: Bytes, value: Option<Bytes>) {
+        debug_assert!(
+            self.checksum_change.get().is_none(),
+            "a layer does not change once its commit has begun"
+        );
         self.pending.ops += 1;
         self.pending.bytes += key.len() + value.as_ref().map_or(0, Bytes::len);
         self.tables[table.index()].insert(key, value);
@@ -87,7 +91,12 @@ impl Layer {
             let entries = self.tables[table.index()].iter();
             entries.map(move |(key, value)| Op { table, key: key.clone(), value: value.clone() })
         };
-        Table::ALL.into_iter().flat_map(ops).collect()
+        let batch: Batch = Table::ALL.into_iter().flat_map(ops).collect();
+        debug_assert!(
+            batch.ops().is_sorted_by(|a, b| a.table != b.table || a.key < b.key),
+            "a layer's batch has each key once, in key order"
+        );
+        batch
     }
 
     /// What the layer does to the checksum of `engine`, from which it reads the records that it deletes or
@@ -440,12 +449,17 @@ impl Buffer {
         if let Some(checksum) = self.checksum() {
             checksum.save();
         }
+        debug_assert!(
+            durability != Durability::Synced || !self.needs_sync.load(Ordering::Relaxed),
+            "a synced commit leaves no earlier commit unsynced"
+        );
         Ok(has_committed)
     }
 
     /// Commits the sealed layer and then drops it. Returns whether there was one. After an error the layer
     /// stays sealed, so its changes remain readable.
     fn commit_sealed(&self, durability: Durability) -> Result<bool> {
+        debug_assert!(self.commit.is_locked(), "layers reach the engine one at a time");
         let Some(sealed) = self.layers.read().sealed.clone() else { return Ok(false) };
         let timer = self.observer.get().map(|observer| (observer, Instant::now()));
         let change = self.checksum().map(|_| sealed.checksum_change(&*self.engine)).transpose()?;
@@ -490,6 +504,10 @@ impl Buffer {
             layers.sealed = Some(Arc::new(std::mem::take(&mut layers.open)));
             layers.seals += 1;
         }
+        debug_assert!(
+            layers.open.tables.iter().all(|map| map.first_key().is_none()),
+            "sealing leaves no change in the open layer"
+        );
         Ok(())
     }
 

@@ -93,6 +93,7 @@ impl Store {
         #[cfg(feature = "failpoints")]
         oxetcd_hooks::failpoints::hit("compactAfterCommitScheduledCompact");
         self.shared.pins.compact(revision);
+        self.shared.check_invariants();
         Ok(Compaction::new(self.shared.clone(), revision, previous, idle))
     }
 
@@ -259,6 +260,10 @@ impl Compaction {
 
     /// Sets the "finished" marker, unless a later compaction has.
     fn mark_finished(&self) -> Result<()> {
+        debug_assert!(
+            !self.walks_index || !self.walk.has_more(),
+            "a compaction is marked as finished only after its last deletion"
+        );
         let step = self.shared.buffer.begin();
         let finished = marks::read(&self.shared.buffer, marks::FINISHED)?;
         if finished.is_none_or(|finished| finished < self.revision) {

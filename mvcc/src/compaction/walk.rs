@@ -154,6 +154,10 @@ impl IndexWalk {
             self.group_ends.pop();
         }
         if next_key.is_none() || self.is_remote || self.collected.len() >= collected_max() {
+            debug_assert!(
+                self.sorted.is_empty(),
+                "a group's records are deleted before the next group is sorted"
+            );
             std::mem::swap(&mut self.sorted, &mut self.collected);
             self.sorted.sort_unstable_by_key(|entry| Reverse(entry.revision()));
         }
@@ -171,6 +175,10 @@ impl IndexWalk {
         assert!(
             oldest.iter().all(|entry| entry.main <= self.revision),
             "a compaction deletes no newer record"
+        );
+        debug_assert!(
+            self.sorted.last().into_iter().chain(&oldest).is_sorted_by_key(|entry| Reverse(entry.revision())),
+            "a group's records are deleted oldest first"
         );
         let step = shared.buffer.begin();
         for entry in &oldest {

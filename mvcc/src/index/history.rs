@@ -279,12 +279,14 @@ impl History {
     /// Drops the versions up to `last` that a compaction at `main` removes. `false` if none is left, and the
     /// key must be removed.
     pub(crate) fn compact(&mut self, main: i64, last: Revision, garbage: &mut Garbage) -> bool {
+        let visible = cfg!(debug_assertions).then(|| self.at(main));
         let History::Many(log) = self else { return true };
         let Some(found) = log.find(main) else { return true };
         let kept = log.get(found);
         let superseded = if kept.is_tombstone() && kept.main < main { found + 1 } else { found };
         let first = superseded.min(log.partition_point(|entry| entry.revision() <= last));
         if first == log.len() {
+            debug_assert!(log.newest().is_tombstone(), "a compaction removes no live key");
             return false;
         }
         garbage.append(&mut log.prune(first));
@@ -293,6 +295,11 @@ impl History {
         {
             *self = History::One(one);
         }
+        debug_assert_eq!(
+            Some(self.at(main)),
+            visible,
+            "a compaction changes nothing that a read at its revision sees"
+        );
         true
     }
 }

@@ -159,6 +159,20 @@ impl Leaf {
         &self.histories[at]
     }
 
+    /// Checks, in debug builds, that the arrays and the count describe the same keys.
+    fn check_invariants(&self) {
+        debug_assert!(
+            self.ends.len() == self.len() && self.histories.len() == self.len(),
+            "each key has a head, an end and a history"
+        );
+        debug_assert_eq!(
+            self.start(self.len()),
+            self.suffixes.len(),
+            "the last key ends where the suffixes end"
+        );
+        debug_assert!(self.live as usize <= self.len(), "a leaf counts only its own keys as live");
+    }
+
     fn start(&self, at: usize) -> usize {
         if at == 0 { 0 } else { self.ends[at - 1] as usize }
     }
@@ -206,6 +220,7 @@ impl Leaf {
 
     /// Inserts a new key at index `at`.
     pub(crate) fn insert(&mut self, at: usize, key: &[u8], history: History) {
+        debug_assert_eq!(self.search(key), Err(at), "a leaf's keys are distinct and in order");
         if self.len() == 0 {
             self.prefix = key.into();
         } else if !key.starts_with(&self.prefix) {
@@ -234,6 +249,7 @@ impl Leaf {
         self.suffixes.resize(end + suffix.len(), 0);
         self.suffixes.copy_within(start..end, start + suffix.len());
         self.suffixes[start..][..suffix.len()].copy_from_slice(suffix);
+        self.check_invariants();
     }
 
     /// Removes a key.
@@ -248,6 +264,7 @@ impl Leaf {
         self.heads.remove(at);
         self.ends.remove(at);
         self.histories.remove(at);
+        self.check_invariants();
         if self.histories.capacity() > 2 * (self.len() + GROWTH_KEYS) {
             self.shrink();
         }
@@ -291,6 +308,8 @@ impl Leaf {
         self.live -= right.live;
         self.lengthen_prefix();
         right.lengthen_prefix();
+        self.check_invariants();
+        right.check_invariants();
         (bound, right)
     }
 

@@ -93,6 +93,11 @@ impl Index {
             }
         };
         drop(tree);
+        debug_assert_eq!(
+            before.is_none(),
+            key_version.version == 1,
+            "a put begins a generation exactly if its key was not live"
+        );
         if before.is_none() {
             self.live.fetch_add(1, Ordering::Relaxed);
         }
@@ -122,7 +127,7 @@ impl Index {
                 deleted += 1;
             }
         }
-        self.live.fetch_sub(i64::from(deleted), Ordering::Relaxed);
+        self.count_deleted(deleted);
         let mut next = None;
         for (bound, leaf) in tree.leaves_after(span.start).take(SKIPPED_LEAVES) {
             next = Some(bound.as_slice()).filter(|next| span.end.is_none_or(|end| *next < end));
@@ -154,9 +159,15 @@ impl Index {
             }
             found += 1;
         }
-        self.live.fetch_sub(i64::from(deleted), Ordering::Relaxed);
+        self.count_deleted(deleted);
         // Always consumes the first key: if its leaf lacks it, the key does not exist.
         &keys[found.max(1)..]
+    }
+
+    /// Subtracts deleted keys from the number of live keys.
+    fn count_deleted(&self, deleted: u32) {
+        let live = self.live.fetch_sub(i64::from(deleted), Ordering::Relaxed);
+        debug_assert!(live >= i64::from(deleted), "every deleted key was counted as live");
     }
 
     /// The record of `key` that a compaction at `main` keeps.

@@ -68,6 +68,7 @@ impl Tree {
         let mut leaf = self.leaf_mut(key);
         if leaf.is_full() {
             let (bound, right) = leaf.split(key);
+            debug_assert!(!self.leaves.contains_key(bound.as_slice()), "a split replaces no leaf");
             self.leaves.insert(Key::new(&bound), Box::new(right));
             leaf = self.leaf_mut(key);
         }

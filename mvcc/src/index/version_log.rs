@@ -149,11 +149,16 @@ impl Log {
         if count == 0 {
             return Garbage::new();
         }
+        debug_assert!(count < self.len(), "a key keeps at least one version");
         self.created = self.created(count);
         self.skip += count;
         let segments = (self.skip / SEGMENT_LEN).min(self.full.len());
         let garbage = self.full.drain(..segments).collect();
         self.skip -= segments * SEGMENT_LEN;
+        debug_assert!(
+            self.full.is_empty() || self.skip < SEGMENT_LEN,
+            "a segment is freed once all its entries are pruned"
+        );
         if self.full.is_empty() {
             self.last.drain(..self.skip);
             self.skip = 0;

@@ -58,6 +58,7 @@ impl Store {
             let is_hash_comparable = false;
             Compaction::new(shared.clone(), revision, compacted, is_hash_comparable)
         });
+        shared.check_invariants();
         Ok((Store { shared }, compaction))
     }
 }

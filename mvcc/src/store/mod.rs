@@ -248,10 +248,20 @@ impl Shared {
         }
     }
 
+    /// Checks, in debug builds, the order of the revisions.
+    pub(crate) fn check_invariants(&self) {
+        // Both revisions only rise, so reading the compacted one first is safe during a write.
+        debug_assert!(
+            self.pins.compacted() <= self.current(),
+            "the current revision is never compacted away"
+        );
+    }
+
     /// Makes the changes of `revision` visible.
     pub(crate) fn publish(&self, revision: i64) {
         assert_eq!(revision, self.current() + 1, "each transaction raises the revision by one");
         self.current.store(revision, Ordering::Release);
+        self.check_invariants();
     }
 
     /// Makes `revision`, which has no changes, the current one.
@@ -353,6 +363,10 @@ impl Pin {
 impl Drop for Pin {
     fn drop(&mut self) {
         let mut pinned = self.pins.pinned.lock();
+        debug_assert!(
+            pinned.contains_key(&self.revision),
+            "a revision stays pinned until its last pin is dropped"
+        );
         if let Some(count) = pinned.get_mut(&self.revision) {
             *count -= 1;
             if *count == 0 {

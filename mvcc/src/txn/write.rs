@@ -131,6 +131,11 @@ impl<'a> WriteTxn<'a> {
         let KeyVersion { created, version, .. } = put.key_version;
         let record =
             record::encode_put(Revision::new(main, i64::from(sub)), created, version, key, value, lease);
+        debug_assert_eq!(
+            put.key_version.len,
+            RecordInfo::new(record.stored.len(), false).len(),
+            "the index knows the length of each record"
+        );
         self.record(EventKind::Put, put.key_version.revision, version == 1, record);
         // The index knows only whether the previous version had a lease, and not which one.
         let old = put.leased_before.map_or(Ok(0), |revision| self.lease_of(key, revision))?;
@@ -231,6 +236,11 @@ impl<'a> WriteTxn<'a> {
 
     /// Writes the record of one change to the step, and adds its event for watchers.
     fn record(&mut self, kind: EventKind, revision: Revision, created: bool, record: Record) {
+        debug_assert_eq!(
+            revision,
+            Revision::new(self.begin + 1, self.events.len() as i64),
+            "a transaction's changes have one revision, and consecutive sub-revisions"
+        );
         self.step.put(Table::Key, record.rev_key, record.stored);
         if self.events.is_empty() {
             // Most transactions make one change.
