@@ -231,6 +231,10 @@ impl AuthEditor<'_> {
             state.roles.remove(name).ok_or(AuthError::RoleNotFound)?;
             storage.save(AuthChange::DeleteRole(name));
             for holder in state.rights.remove_role(name) {
+                debug_assert!(
+                    state.users.get(&holder).is_some_and(|user| user.roles.iter().any(|has| has == name)),
+                    "the rights index lists only the users that have a role"
+                );
                 if let Some(user) = state.users.get_mut(&holder) {
                     user.roles.retain(|has| has != name);
                     storage.save(AuthChange::PutUser(user));

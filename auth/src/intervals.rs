@@ -65,6 +65,10 @@ impl Intervals {
                 _ => merged.push((start, end)),
             }
         }
+        debug_assert!(
+            merged.is_sorted_by(|(_, end), (start, _)| end.is_before(start)),
+            "merged intervals are in order, with gaps between them"
+        );
         Intervals(merged)
     }
 

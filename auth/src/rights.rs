@@ -69,12 +69,18 @@ impl RightsIndex {
         merged.get().or_else(|| users.get(name).map(|user| merged.get_or_init(|| merge(user, roles))))
     }
 
+    /// The number of users.
+    pub(crate) fn user_count(&self) -> usize {
+        self.by_user.len()
+    }
+
     pub(crate) fn revision(&self, name: &str) -> Option<u64> {
         self.by_user.get(name).map(|entry| entry.revision)
     }
 
     /// Sets the revision that the following invalidations record.
     pub(crate) fn begin_change(&mut self, revision: u64) {
+        debug_assert!(revision >= self.revision, "the auth revision never falls");
         self.revision = revision;
     }
 
@@ -115,6 +121,7 @@ impl RightsIndex {
 }
 
 fn invalidate(by_user: &mut HashMap<String, Entry>, name: &str, revision: u64) {
+    debug_assert!(by_user.contains_key(name), "only existing users hold roles");
     if let Some(entry) = by_user.get_mut(name) {
         *entry = Entry { revision, merged: OnceLock::new() };
     }

@@ -93,6 +93,7 @@ impl SimpleTokens {
         }
         let login = Login { user: user.to_owned(), expires_ms: now_ms.saturating_add(self.ttl_ms) };
         logins.by_token.insert(token, login);
+        debug_assert!(logins.by_token.len() <= MAX_TOKENS, "the number of tokens is bounded");
     }
 
     /// The user of `token`. Resets its TTL.

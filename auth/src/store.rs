@@ -123,7 +123,18 @@ impl AuthStore {
     ) -> Result<T> {
         let mut state = self.state.write();
         state.rights.begin_change(self.revision() + 1);
-        let done = change(&mut state, storage)?;
+        let sizes = (state.users.len(), state.roles.len());
+        let done = change(&mut state, storage);
+        debug_assert!(
+            done.is_ok() || sizes == (state.users.len(), state.roles.len()),
+            "a rejected change adds and removes no user or role"
+        );
+        debug_assert_eq!(
+            state.rights.user_count(),
+            state.users.len(),
+            "the rights index has exactly the existing users"
+        );
+        let done = done?;
         self.advance(storage);
         Ok(done)
     }

@@ -96,6 +96,7 @@ impl Attached {
         let (shard, hash) = self.shard_and_hash(key);
         self.by_key[shard].insert_unique(widened(hash), Slot { hash, node: at }, |slot| widened(slot.hash));
         self.len += 1;
+        self.check_invariants(list);
     }
 
     /// Detaches `key` from the lease that owns `list`.
@@ -115,8 +116,22 @@ impl Attached {
     /// Releases the capacity, which may be for a million keys, if no key is left.
     pub(crate) fn shrink(&mut self) {
         if self.len == 0 && self.free != NIL {
+            debug_assert!(
+                self.by_key.iter().all(HashTable::is_empty),
+                "the hash table holds only attached keys"
+            );
             *self = Attached::default();
         }
+    }
+
+    /// Checks, in debug builds, a list that has just changed.
+    fn check_invariants(&self, list: &List) {
+        debug_assert_eq!(list.head == NIL, list.len == 0, "a list's length agrees with its nodes");
+        debug_assert!(list.len as usize <= self.len, "the total includes the keys of each lease");
+        debug_assert!(
+            list.head == NIL || self.nodes.get(list.head).prev == NIL,
+            "no node precedes the head of a list"
+        );
     }
 
     fn shard_and_hash(&self, key: &[u8]) -> (usize, u32) {
@@ -134,8 +149,16 @@ impl Attached {
     fn unlink(&mut self, list: &mut List, at: u32) {
         let freed = KeyNode { key: None, lease: 0, prev: NIL, next: std::mem::replace(&mut self.free, at) };
         let node = std::mem::replace(self.nodes.get_mut(at), freed);
+        debug_assert!(node.key.is_some(), "a node is freed only once");
+        debug_assert_eq!(
+            node.prev == NIL,
+            list.head == at,
+            "a key is detached from the list of its own lease"
+        );
         let (shard, hash) = self.shard_and_hash(node.key());
-        if let Ok(entry) = self.by_key[shard].find_entry(widened(hash), |slot| slot.node == at) {
+        let entry = self.by_key[shard].find_entry(widened(hash), |slot| slot.node == at);
+        debug_assert!(entry.is_ok(), "every key in a list is in the hash table");
+        if let Ok(entry) = entry {
             entry.remove();
         }
         match node.prev {
@@ -147,5 +170,6 @@ impl Attached {
         }
         list.len -= 1;
         self.len -= 1;
+        self.check_invariants(list);
     }
 }

@@ -136,10 +136,16 @@ impl LeaseBook {
         self.expiry.forget(&mut lease.expiry_slot);
         self.checkpoints.forget(&mut lease.checkpoint_slot);
         self.sweep();
-        let keys =
+        let keys: Vec<Box<[u8]>> =
             snapshot::sorted(&self.attached.nodes, lease.keys, &|| {}).into_iter().map(Box::from).collect();
+        debug_assert!(
+            keys.is_sorted_by(|a, b| a < b),
+            "every member deletes the keys of a lease in the same order"
+        );
+        debug_assert_eq!(keys.len(), lease.keys.len as usize, "a revocation returns every key of its lease");
         self.attached.remove_some(&mut lease.keys, usize::MAX);
         self.attached.shrink();
+        debug_assert!(!self.is_empty() || self.attached_len() == 0, "no key stays attached without a lease");
         Ok(keys)
     }
 
@@ -198,14 +204,17 @@ impl LeaseBook {
         if let Some(lease) = self.leases.get_mut(id) {
             self.attached.insert(&mut lease.keys, id, key);
         }
+        debug_assert_eq!(self.lease_of(key), Some(id), "an attached key maps to its lease");
         Ok(())
     }
 
     /// Detaches a key and returns its lease, if it had one.
     pub fn detach(&mut self, key: &[u8]) -> Option<LeaseId> {
         let id = self.attached.lease_of(key)?;
+        debug_assert!(self.contains(id), "the lease of an attached key exists");
         let lease = self.leases.get_mut(id)?;
         self.attached.remove(&mut lease.keys, key);
+        debug_assert_eq!(self.lease_of(key), None, "a detached key maps to no lease");
         Some(id)
     }
 

@@ -68,6 +68,12 @@ impl LeaseBook {
         deadlines.sort_unstable();
         spread(&mut deadlines, self.config.revokes_per_s);
         for (deadline_ms, id) in deadlines {
+            debug_assert!(
+                self.leases
+                    .get(id)
+                    .is_some_and(|lease| deadline_ms >= from_ms.saturating_add(left_ms(lease))),
+                "a promotion only postpones deadlines"
+            );
             self.refresh(now_ms, id, deadline_ms - now_ms);
         }
     }
@@ -141,6 +147,8 @@ impl LeaseBook {
             } else {
                 // The proposed revocation may be lost, so the lease stays scheduled until it is revoked.
                 self.expiry.at_latest(&mut lease.expiry_slot, retry_at, id);
+                debug_assert!(self.primary, "only the primary expires leases");
+                debug_assert!(lease.deadline_ms <= now_ms, "no lease expires before its deadline");
                 expired.push(id);
             }
         }
@@ -210,9 +218,14 @@ impl LeaseBook {
 
     /// Sets a lease's deadline to `span_ms` from now.
     pub(crate) fn refresh(&mut self, now_ms: u64, id: LeaseId, span_ms: u64) {
+        debug_assert!(self.primary, "only the primary has deadlines");
         let Some(lease) = self.leases.get_mut(id) else { return };
         lease.deadline_ms = now_ms.saturating_add(span_ms);
         self.expiry.at_latest(&mut lease.expiry_slot, lease.deadline_ms, id);
+        debug_assert!(
+            lease.expiry_slot <= lease.deadline_ms,
+            "a lease is scheduled no later than its deadline"
+        );
         let interval_ms = self.config.checkpoint_ms;
         // A lease that ends within one interval expires before a checkpoint would be due.
         if span_ms > interval_ms {
@@ -225,6 +238,10 @@ impl LeaseBook {
 /// `left_ms` as a checkpoint, rounded up: a lease may live longer than promised, not shorter.
 fn checkpoint(id: LeaseId, left_ms: u64) -> LeaseCheckpoint {
     let left_s = i64::try_from(left_ms.div_ceil(1000).max(1)).unwrap_or(i64::MAX);
+    debug_assert!(
+        left_s.unsigned_abs().saturating_mul(1000) >= left_ms,
+        "a checkpoint never shortens a lease"
+    );
     LeaseCheckpoint { id, remaining_ttl: -left_s }
 }
 

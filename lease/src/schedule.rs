@@ -36,6 +36,7 @@ impl Schedule {
     pub(crate) fn forget(&mut self, slot: &mut u64) {
         if std::mem::replace(slot, UNSCHEDULED) != UNSCHEDULED {
             self.stale += 1;
+            debug_assert!(self.stale <= self.heap.len(), "every scheduled lease has an entry in the heap");
         }
     }
 

@@ -47,7 +47,8 @@ impl Budget {
     }
 
     pub(crate) fn release(&self, bytes: usize) {
-        self.used_bytes.fetch_sub(bytes, Ordering::Relaxed);
+        let used_bytes = self.used_bytes.fetch_sub(bytes, Ordering::Relaxed);
+        debug_assert!(used_bytes >= bytes, "only charged bytes are released");
     }
 
     /// The bytes that one stream may hold; `None` while only its sink limits it.

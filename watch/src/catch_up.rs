@@ -205,6 +205,10 @@ impl Hub {
         access: Access,
         pause: &dyn Fn(usize),
     ) -> Result<bool, HistoryError> {
+        debug_assert!(
+            participants.iter().all(|participant| participant.next >= from),
+            "a pass skips no event of its participants"
+        );
         let mut matcher = Matcher::new(participants);
         let range = matcher.range().clone();
         let mut present = participants.len();

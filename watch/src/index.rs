@@ -52,7 +52,9 @@ impl Index {
         let members = &mut self.groups[group].members;
         members.push(member);
         self.len += 1;
-        Position { group, slot: members.len() - 1 }
+        let position = Position { group, slot: members.len() - 1 };
+        self.check_invariants();
+        position
     }
 
     /// Removes the member at `position`. Returns the member that was moved into that position, if any.
@@ -62,6 +64,7 @@ impl Index {
         group.members.swap_remove(position.slot);
         if group.members.is_empty() {
             self.drop_group(position.group);
+            self.check_invariants();
             return None;
         }
         group.members.get(position.slot).copied()
@@ -96,6 +99,16 @@ impl Index {
             KeyRange::Single(key) => self.singles.get(key).copied(),
             _ => self.ranges.get(range).copied(),
         }
+    }
+
+    /// Checks, in debug builds, that the maps agree with the groups.
+    fn check_invariants(&self) {
+        debug_assert_eq!(
+            self.groups.len(),
+            self.singles.len() + self.ranges.len(),
+            "each group is found by exactly one range"
+        );
+        debug_assert!(self.groups.len() <= self.len, "no group is empty");
     }
 
     fn group_of(&mut self, range: &KeyRange) -> usize {

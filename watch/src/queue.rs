@@ -126,6 +126,11 @@ impl Inner {
             out.push(reply);
         }
         self.size_bytes -= self.taken_bytes;
+        debug_assert_eq!(
+            self.replies.is_empty(),
+            self.size_bytes == 0,
+            "the size counts exactly the queued replies"
+        );
         self.congested &= self.size_bytes > limit.size_bytes / 2
             || self.replies.len() > limit.replies.max(self.watchers) / 2;
         count

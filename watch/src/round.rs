@@ -129,6 +129,7 @@ impl State {
             return;
         }
         let watcher = &mut self.watchers[participant.key];
+        debug_assert!(participant.next >= watcher.next, "a round never moves a watcher back");
         (watcher.next, watcher.needs_scan) = (participant.next, participant.needs_scan);
         if participant.stage == Stage::Served {
             self.sync_or_requeue_fairly(participant.key)

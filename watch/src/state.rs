@@ -150,6 +150,7 @@ impl State {
         // A deferred reply is for all watchers, so it must wait for this one too.
         self.deferred_progress.entry(stream).and_modify(|deferred| deferred.revision = revision);
         let owner = &mut self.streams[stream];
+        debug_assert!(!owner.watchers.contains_key(&id), "the watchers of a stream have distinct ids");
         let sink = owner.sink.clone();
         let status = Status::Detached;
         let key = self.watchers.insert(Watcher {
@@ -177,6 +178,7 @@ impl State {
         let stream = &mut self.streams[watcher.stream];
         stream.watchers.remove(&watcher.id);
         stream.sink.resize(stream.watchers.len());
+        self.check_invariants(watcher.stream);
     }
 
     /// Ends a watcher that asks for compacted history.
@@ -196,14 +198,20 @@ impl State {
             Status::Detached => {}
             Status::Synced(position) => {
                 if let Some(moved) = self.index.remove(position) {
+                    debug_assert!(
+                        matches!(self.watchers[moved].status, Status::Synced(_)),
+                        "the index holds only synced watchers"
+                    );
                     self.watchers[moved].status = Status::Synced(position);
                 }
             }
             Status::Blocked(ticket) => {
-                self.streams[stream].blocked.remove(&ticket);
+                let removed = self.streams[stream].blocked.remove(&ticket);
+                debug_assert_eq!(removed, Some(key), "a blocked watcher is in its stream's list");
             }
             Status::Ready(ticket) => {
-                self.ready.remove(&ticket);
+                let removed = self.ready.remove(&ticket);
+                debug_assert_eq!(removed, Some(key), "a ready watcher is in the ready queue");
                 self.release_slot(stream);
             }
             Status::Reading(_) => self.release_slot(stream),
@@ -239,6 +247,7 @@ impl State {
     fn mark_synced(&mut self, key: usize) {
         self.detach(key);
         let watcher = &mut self.watchers[key];
+        debug_assert!(watcher.next > self.current, "a synced watcher has had every published revision");
         watcher.needs_scan = false;
         watcher.status = Status::Synced(self.index.insert(&watcher.options.range, key));
         // After a catch-up without events, a client that resumes after the last header would stay at its start
@@ -249,6 +258,7 @@ impl State {
         // While the watcher stays synced, it only advances to published revisions, so the bound holds.
         let stream = &mut self.streams[watcher.stream];
         stream.current_from = stream.current_from.max(watcher.earliest_progress());
+        self.check_invariants(self.watchers[key].stream);
     }
 
     fn enqueue(&mut self, key: usize) {
@@ -263,6 +273,7 @@ impl State {
         self.streams[watcher.stream].queued += 1;
         self.ready.insert(ticket, key);
         self.wake = true;
+        self.check_invariants(self.watchers[key].stream);
     }
 
     /// Blocks a watcher until its sink has capacity.
@@ -274,6 +285,7 @@ impl State {
         let stream = watcher.stream;
         self.streams[stream].blocked.insert(ticket, key);
         self.unblock(stream);
+        self.check_invariants(stream);
     }
 
     /// Moves as many blocked watchers to the ready queue as the sink has capacity for. The flag stays set if
@@ -345,6 +357,24 @@ impl State {
         }
     }
 
+    /// Checks, in debug builds, the counts after a watcher of `stream` has changed its status.
+    fn check_invariants(&self, stream: usize) {
+        debug_assert!(
+            self.index.len() + self.ready.len() <= self.watchers.len(),
+            "no watcher is both synced and ready"
+        );
+        debug_assert!(
+            self.streams[stream].queued + self.streams[stream].blocked.len()
+                <= self.streams[stream].watchers.len(),
+            "no watcher is both queued and blocked"
+        );
+        debug_assert!(
+            self.streams[stream].blocked.is_empty()
+                || self.streams[stream].has_blocked.load(Ordering::SeqCst),
+            "a watcher is blocked only while its stream's flag is set"
+        );
+    }
+
     fn next_ticket(&mut self) -> Ticket {
         self.last_ticket += 1;
         self.last_ticket
@@ -397,6 +427,7 @@ impl State {
             && self.streams[stream].sink.try_send(reply).is_ok();
         if is_sent {
             let sent = &mut self.streams[stream].progress;
+            debug_assert!(sent.revision <= self.current, "a stream's progress never goes back");
             *sent = SentProgress { replies: sent.replies + 1, revision: self.current };
         }
         is_sent

@@ -229,6 +229,15 @@ impl ApplyBatch<'_> {
                     (0..=i64::from(outcome.is_ok())).contains(&raised_by),
                     "an entry makes at most one revision, and a refused one none"
                 );
+                debug_assert_eq!(
+                    effects.events.as_ref().map(|batch| batch.revision),
+                    (raised_by == 1).then_some(revision + 1),
+                    "watchers get the events of exactly the revision that an entry has made"
+                );
+                debug_assert!(
+                    outcome.is_ok() || effects.compaction.is_none() && effects.revoked_lease.is_none(),
+                    "a refused entry compacts and revokes nothing"
+                );
                 self.applied = Some(at);
                 Ok((id, outcome, effects))
             }
@@ -357,6 +366,7 @@ impl ApplyBatch<'_> {
         let revision = bump::safe_revision(store.revision(), clock);
         let compaction = store.skip_to(&self.step, revision).inspect_err(|error| self.step.fail(error));
         let compaction = Some(compaction.map_err(Failure::Store)?);
+        debug_assert_eq!(store.compacted(), store.revision(), "no revision before a bump stays readable");
         Ok(Effects { kind: Kind::Compaction, compaction, ..Effects::default() })
     }
 
@@ -374,7 +384,8 @@ impl ApplyBatch<'_> {
         let mut txn = self.machine.store().begin(&self.step, &mut bindings);
         // The order of the deletions sets their sub-revisions, so it must be the same on every member. The
         // book's own order depends on when the member last restarted; sorted order does not.
-        txn.delete_keys(&keys.sorted(&|| {})).map_err(ApplyError::Store)?;
+        let deleted = txn.delete_keys(&keys.sorted(&|| {})).map_err(ApplyError::Store)?;
+        debug_assert_eq!(deleted, keys.len() as i64, "every key that is attached to a lease is live");
         // `keys` is a copy-on-write snapshot. While it lives, detaching would copy the lease's key set.
         drop(keys);
         while self.leases.lock().detach_some(revoke.id, DETACH_KEYS) {}
@@ -382,7 +393,8 @@ impl ApplyBatch<'_> {
         // client could see that the keys are gone, and still find their lease.
         let mut leases = self.leases.lock();
         effects.events = txn.end();
-        leases.revoke(&self.step, revoke.id).map_err(lease_error)?;
+        let attached = leases.revoke(&self.step, revoke.id).map_err(lease_error)?;
+        debug_assert!(attached.is_empty(), "a lease is removed only after its keys are detached");
         effects.revoked_lease = Some(revoke.id);
         Ok(Response::LeaseRevoke(LeaseRevokeResponse { header: self.header() }))
     }

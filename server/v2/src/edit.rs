@@ -103,6 +103,10 @@ impl Tree {
         if let Some(children) = self.find_mut(dir).and_then(Node::children_mut) {
             children.insert(name.to_owned(), node);
         }
+        debug_assert!(
+            self.find(path).is_ok_and(|node| node.modified == index),
+            "a new node is found at its path"
+        );
         self.expiring.extend(expires.map(|at| (at, path.to_owned())));
         let node = Some(view);
         Ok(Event { action, node, prev_node, etcd_index: index, refresh: false })
@@ -135,6 +139,7 @@ impl Tree {
         now: i64,
     ) -> Result<Event, V2Error> {
         let before = self.find(path)?;
+        debug_assert!(!before.is_dir(), "a write never replaces a directory");
         let prev_node = before.view(path, now);
         let old_expires = before.expires;
         let old_bytes = before.bytes(path);
@@ -217,6 +222,7 @@ impl Tree {
 
     /// Adds an event to the history and the pending records.
     pub(crate) fn record(&mut self, event: Arc<Event>) {
+        debug_assert_eq!(event.index(), self.index, "an event has the index that its change has consumed");
         let slot = event.index() % CAPACITY as u64;
         for old in self.history.evict_for(&event) {
             // Usually the new event overwrites the same slot.

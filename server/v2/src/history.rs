@@ -38,12 +38,17 @@ impl History {
             self.bytes -= old.bytes();
             removed.push(old);
         }
+        debug_assert!(!self.events.is_empty() || self.bytes == 0, "an empty history accounts for no bytes");
         removed
     }
 
     pub(crate) fn add(&mut self, event: Arc<Event>) {
         self.bytes += event.bytes();
         self.events.push_back(event);
+        debug_assert!(
+            self.events.len() <= CAPACITY,
+            "the history has no more events than it has records for"
+        );
     }
 
     pub(crate) fn events(&self) -> impl ExactSizeIterator<Item = &Arc<Event>> {

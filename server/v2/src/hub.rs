@@ -45,6 +45,15 @@ pub(crate) struct Hub {
 }
 
 impl Hub {
+    /// Checks, in debug builds, that both maps describe the same watchers.
+    fn check_invariants(&self) {
+        debug_assert!(self.by_path.len() <= self.paths.len(), "a path is kept only while it has watchers");
+        debug_assert!(
+            self.paths.is_empty() || !self.by_path.is_empty(),
+            "every watcher is registered under its path"
+        );
+    }
+
     pub(crate) fn len(&self) -> usize {
         self.paths.len()
     }
@@ -61,6 +70,7 @@ impl Hub {
         self.paths.insert(self.last, key.clone());
         let watcher = Watcher { sink, recursive, stream, since };
         self.by_path.entry(key).or_default().insert(self.last, watcher);
+        self.check_invariants();
         self.last
     }
 
@@ -72,6 +82,7 @@ impl Hub {
                 self.by_path.remove(&path);
             }
         }
+        self.check_invariants();
     }
 
     /// Drops the watchers that want changes before `index`.
@@ -137,5 +148,6 @@ impl Hub {
         if watchers.is_empty() {
             self.by_path.remove(at);
         }
+        self.check_invariants();
     }
 }

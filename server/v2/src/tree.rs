@@ -114,6 +114,7 @@ impl Tree {
     /// Takes the records to store since the last call. There are none until a client's first write, which
     /// yields the whole tree.
     pub fn take_changes(&mut self) -> Vec<Change> {
+        debug_assert!(self.in_use || !self.stored, "a tree has records only after a write");
         let changes = std::mem::take(&mut self.changes);
         match (self.in_use, self.stored) {
             (true, true) => changes,
@@ -381,7 +382,8 @@ impl Tree {
         let at = Some(request.expiration()).filter(|at| *at != 0);
         let expiry = Expiry { at, refresh: request.refresh() };
         let content = (!request.dir()).then(|| request.val());
-        match request.method() {
+        let index = self.index;
+        let outcome = match request.method() {
             // A `POST` creates an in-order key below `path`.
             "POST" => self.create(path, content, true, expiry, now).map(Some),
             "PUT" => match request.prev_exist {
@@ -398,7 +400,9 @@ impl Tree {
                 Ok(None)
             }
             _ => Ok(None),
-        }
+        };
+        debug_assert!(outcome.is_ok() || self.index == index, "a failed request consumes no index");
+        outcome
     }
 }
 
