@@ -121,6 +121,10 @@ impl LogCache {
     /// replaces a committed entry, so that index is above the base and at most one past the end.
     pub(super) fn append(&mut self, entries: Vec<Entry>) {
         let Some(first) = entries.first() else { return };
+        debug_assert!(
+            (self.first()..=self.last() + 1).contains(&first.index),
+            "an append leaves no gap, and replaces no compacted entry"
+        );
         let kept = self.count_before(first.index);
         // A new leader may replace uncommitted entries that have already left memory.
         if self.is_evicted(first.index) {
@@ -129,6 +133,7 @@ impl LogCache {
         self.bytes = self.bytes - data_bytes(self.entries.range(kept..)) + data_bytes(&entries);
         self.entries.truncate(kept);
         self.entries.extend(entries);
+        self.check_invariants();
     }
 
     /// Replaces the whole log with a leader's snapshot, which is not durable yet. The snapshot is also kept
@@ -187,9 +192,28 @@ impl LogCache {
         self.drop_oldest(self.count_before(last + 1));
     }
 
+    /// Checks, in debug builds, that the compacted, evicted and cached entries form one log.
+    fn check_invariants(&self) {
+        debug_assert!(self.base_index <= self.evicted_index, "no compacted entry stays in memory");
+        debug_assert!(
+            self.wal.is_some() || self.base_index == self.evicted_index,
+            "entries are evicted only to a WAL"
+        );
+        debug_assert!(
+            self.entries.front().is_none_or(|entry| entry.index == self.evicted_index + 1),
+            "the entries in memory follow the evicted ones"
+        );
+        debug_assert!(
+            self.entries.back().is_none_or(|entry| entry.index == self.last()),
+            "the entries in memory have consecutive indexes"
+        );
+        debug_assert!(!self.entries.is_empty() || self.bytes == 0, "an empty cache accounts for no bytes");
+    }
+
     fn drop_oldest(&mut self, count: usize) {
         self.bytes -= self.entries.drain(..count).map(|entry| entry.data.len()).sum::<usize>();
         self.evicted_index += count as u64;
+        self.check_invariants();
         // Release the memory of a burst once the log is short again.
         if self.entries.capacity() > 4 * self.entries.len().max(1024) {
             self.entries.shrink_to_fit();

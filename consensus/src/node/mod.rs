@@ -245,6 +245,7 @@ impl Node {
         if let Some(response) = response {
             self.continue_catch_up(response);
         }
+        self.check_invariants();
         Ok(())
     }
 
@@ -285,6 +286,12 @@ impl Node {
             self.holding_number = raw.number();
         }
         if let Some(state) = raw.hs() {
+            debug_assert!(state.term >= self.emitted.term, "the term never falls");
+            debug_assert!(state.commit >= self.emitted.commit, "the commit index never falls");
+            debug_assert!(
+                state.term > self.emitted.term || self.emitted.vote == 0 || state.vote == self.emitted.vote,
+                "a vote holds for its term"
+            );
             self.emitted = state.clone();
         }
         // The commit of a membership change is synced. A member that acted on the change and then lost the
@@ -306,6 +313,14 @@ impl Node {
             committed: raw.take_committed_entries().into_iter().map(convert::entry_out).collect(),
             read_states: raw.take_read_states().into_iter().filter_map(reads::read_state).collect(),
         };
+        debug_assert!(
+            ready.entries.is_empty() || ready.must_sync,
+            "new entries are synced before they are acknowledged"
+        );
+        debug_assert!(
+            ready.committed.last().is_none_or(|entry| entry.index() <= self.raw.raft.raft_log.persisted),
+            "an entry is applied only once it is durable on this member"
+        );
         // A leader's messages normally leave before its sync. They wait here, also in later `Ready`s, until
         // the hard state that they would reveal is durable.
         if self.holding_number > self.persisted_number {
@@ -320,7 +335,13 @@ impl Node {
             store.restore(raw.snapshot().clone());
         }
         store.append(entries);
+        debug_assert_eq!(
+            self.raw.store().last(),
+            self.raw.raft.raft_log.last_index(),
+            "the cache holds every entry that raft has emitted"
+        );
         self.raw.advance_append_async(raw);
+        self.check_invariants();
         Some(ready)
     }
 
@@ -346,6 +367,7 @@ impl Node {
             self.raw.on_persist_ready(number);
             self.release_reads();
         }
+        self.check_invariants();
     }
 
     /// Reports that the state machine has applied up to `index`. The applied index never decreases or
@@ -378,6 +400,7 @@ impl Node {
     pub fn compact(&mut self, index: u64) {
         let index = index.min(self.raw.raft.raft_log.applied);
         self.raw.mut_store().compact(index);
+        self.check_invariants();
     }
 
     /// As [`Node::compact`], but stops once the entries in memory have at most `kept_bytes`.
@@ -424,6 +447,15 @@ impl Node {
     /// The first index that is not compacted.
     pub fn first_index(&self) -> u64 {
         self.raw.store().first()
+    }
+
+    /// Checks, in debug builds, the order of the log's indexes.
+    fn check_invariants(&self) {
+        let log = &self.raw.raft.raft_log;
+        debug_assert!(log.applied <= log.committed, "only committed entries are applied");
+        debug_assert!(log.committed <= log.last_index(), "every committed entry is in the log");
+        debug_assert!(log.persisted <= log.last_index(), "a replaced entry no longer counts as durable");
+        debug_assert!(self.first_index() - 1 <= log.committed, "only committed entries are compacted");
     }
 
     /// Whether this member may campaign. A sole voter wins its election at once, and raft requires a new

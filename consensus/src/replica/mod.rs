@@ -476,6 +476,11 @@ impl<R> Replica<R> {
         // Raft has no work left, so every committed membership change has been applied, and the test for a
         // sole voter uses the current voters.
         self.serve_without_quorum(host);
+        debug_assert!(
+            !self.local_reads
+                || self.is_leader() && self.is_sole_voter() && self.node.conf_state().learners.is_empty(),
+            "reads are local only while this member leads and is the only member"
+        );
         Ok(())
     }
 

@@ -111,6 +111,7 @@ impl<R> Steps<R> {
     }
 
     fn apply(&mut self, entries: Vec<Entry>) {
+        debug_assert!(!entries.iter().any(changes_members), "a membership change is a step of its own");
         if !entries.is_empty() {
             self.push(Work::Apply(entries));
         }

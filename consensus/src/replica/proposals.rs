@@ -330,6 +330,10 @@ impl Proposals {
         // A request that raft then drops stays queued and marked. Unmarking it would be safe, but the mark
         // only costs the host its chance to withdraw the request.
         self.mark_sent(host);
+        debug_assert!(
+            self.waiting.iter().is_sorted_by(|a, b| a.sequence < b.sequence),
+            "each request is queued once, in the order of arrival"
+        );
         self.flush_requests(node, host)?;
         // These are the held proposals that had to wait for a request that is bound to this term.
         self.flush_held(node);
@@ -432,6 +436,11 @@ impl Proposals {
                 for (index, request) in
                     (first_index..).zip(proposed).filter(|(_, request)| request.term.is_none())
                 {
+                    debug_assert_eq!(
+                        node.term_at(index),
+                        Some(node.term()),
+                        "a record names an entry that this leader has appended"
+                    );
                     self.appended.record(node.term(), index, request);
                 }
             }

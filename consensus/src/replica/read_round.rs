@@ -116,6 +116,11 @@ impl<R> ReadRound<R> {
                 round.sent_at = sent_at;
             }
         }
+        debug_assert!(self.rounds.len() <= MAX_ROUNDS, "the rounds in flight are bounded");
+        debug_assert!(
+            self.rounds.back().is_none_or(|newest| newest.first_id <= self.last_id),
+            "every round in flight has used a request id"
+        );
         Ok(is_overdue)
     }
 

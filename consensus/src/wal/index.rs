@@ -78,6 +78,10 @@ impl LogIndex {
             self.clear();
         }
         let may_grow = !std::mem::take(&mut self.is_truncated);
+        debug_assert!(
+            self.runs.back().is_none_or(|run| run.first <= run.last && run.last == previous),
+            "the runs have neither a gap nor an overlap"
+        );
         if let Some(run) = self.runs.back_mut()
             && may_grow
             && run.accepts(term, extent)

@@ -149,6 +149,10 @@ impl Wal {
         } else {
             Ok(())
         };
+        debug_assert!(
+            !sync || done.is_err() || self.encoder.pending().is_empty() && self.synced == self.offset,
+            "a synced append leaves nothing buffered or unsynced"
+        );
         self.poison_on_error(done)
     }
 

@@ -77,6 +77,26 @@ impl Delivery {
         }
     }
 
+    /// Checks, in debug builds, the order of the positions, and the accounts of the backlog.
+    pub(super) fn check_invariants(&self) {
+        debug_assert!(
+            self.confirmed.is_none_or(|confirmed| self.index <= confirmed.index),
+            "only confirmed entries are delivered"
+        );
+        debug_assert!(
+            self.held.as_ref().is_none_or(|held| held.last.index > self.index),
+            "a held row is not delivered yet"
+        );
+        debug_assert!(
+            self.backlog.back().is_none_or(|(last, _)| *last == self.index),
+            "the backlog ends with the last delivered batch"
+        );
+        debug_assert!(
+            !self.backlog.is_empty() || self.backlog_bytes == 0,
+            "an empty backlog accounts for no bytes"
+        );
+    }
+
     /// Whether delivery must wait for the state machine.
     pub(super) fn is_full(&self) -> bool {
         let has_many = self.index.saturating_sub(self.applied) >= Limit::NotifyEntries.cap(BACKLOG_ENTRIES);
@@ -179,6 +199,10 @@ impl<R> Replica<R> {
         {
             return self.raise_doubt(self.evidence(), self.rollback());
         }
+        debug_assert!(
+            self.delivery.confirmed.is_none_or(|known| known.index <= last.index),
+            "the confirmed position never goes back"
+        );
         self.delivery.confirmed = Some(last);
         if last.index == self.delivery.index {
             // There is nothing to deliver, but a member that has just started learns its hash.
@@ -211,6 +235,11 @@ impl<R> Replica<R> {
         // The state that this member loaded at startup may contain a part of the batch.
         let already_applied = (index - batch.previous.index) as usize;
         entries.drain(..already_applied.min(entries.len()));
+        debug_assert_eq!(
+            entries.len() as u64,
+            batch.last.index - index,
+            "entries are delivered without a gap"
+        );
         self.delivery.advance(batch);
         if batch.term > self.term {
             self.enter_term(batch.term);
@@ -235,6 +264,7 @@ impl<R> Replica<R> {
             None if hears_no_leader && self.delivery.visible > after => self.delivery.visible,
             None => return,
         };
+        debug_assert!(after < through, "a read of the log asks for at least one entry");
         self.read_lane.call = Some(ReadCall::Log { after, confirmed });
         self.emit(Output::Call(Call::Read { after, through }));
     }

@@ -225,6 +225,7 @@ impl<R> Replica<R> {
         if self.write_lane.is_free(self.now)
             && let Some(claim) = self.due_claim()
         {
+            debug_assert!(!self.is_in_doubt(), "a member in doubt claims no term");
             self.write_lane.call = Some(WriteCall::Claim(self.evidence()));
             self.emit(Output::Call(Call::Claim(claim)));
         }

@@ -169,6 +169,7 @@ impl<R> Replica<R> {
         if self.is_in_doubt() {
             return;
         }
+        debug_assert!(self.leading.is_none(), "only a follower claims a term");
         self.term = head.term;
         self.registrations.begin_term(self.now);
         self.leading = Some(Leading {
@@ -277,6 +278,10 @@ impl<R> Replica<R> {
         }
         let last_index = leading.last.index;
         let is_exclusive = now < leading.exclusive_until && !is_in_doubt;
+        debug_assert!(
+            !is_exclusive || leading.is_established,
+            "a read of the head proves leadership only after a confirmed append"
+        );
 
         if leading.is_stalled {
             self.reject_fenced();
@@ -369,6 +374,11 @@ impl<R> Replica<R> {
 
     /// Starts an append, which is also the proof of leadership for all reads that have arrived so far.
     fn append(&mut self, batch: Batch) {
+        debug_assert_eq!(batch.term, self.term, "a leader appends only in its own term");
+        debug_assert!(
+            self.leading.as_ref().is_some_and(|leading| leading.last == batch.previous),
+            "an append continues the confirmed log"
+        );
         if let Some(leading) = &mut self.leading {
             leading.pending = Some(PendingAppend { batch: batch.clone(), reads_end: self.reads.end() });
         }
@@ -379,6 +389,7 @@ impl<R> Replica<R> {
 
     /// Steps down, and then vacates the head, so that the next leader need not wait for an election timeout.
     fn resign(&mut self, successor: Successor) {
+        debug_assert!(self.write_lane.call.is_none(), "only one write is in flight");
         self.step_down();
         self.write_lane.call = Some(WriteCall::Resign(successor));
         self.emit(Output::Call(Call::Resign { term: self.term }));

@@ -319,6 +319,7 @@ impl<R> Replica<R> {
             }
             self.report_leader();
         }
+        self.delivery.check_invariants();
         std::mem::take(&mut self.outputs)
     }
 
@@ -350,6 +351,7 @@ impl<R> Replica<R> {
     fn report_leader(&mut self) {
         let current = Leadership { leader: self.serving_leader(), term: self.term };
         if current != self.reported {
+            debug_assert!(current.term >= self.reported.term, "the reported term never falls");
             self.reported = current;
             self.emit(Output::Leader { id: current.leader.unwrap_or(0), term: current.term });
         }
@@ -357,6 +359,7 @@ impl<R> Replica<R> {
 
     /// Starts a read of the head. The read lane must have no call in flight.
     fn read_head(&mut self, round: Option<reads::Round>) {
+        debug_assert!(self.read_lane.call.is_none(), "only one read is in flight");
         self.read_lane.call = Some(ReadCall::Head { evidence: self.evidence(), round });
         self.emit(Output::Call(Call::Head));
     }

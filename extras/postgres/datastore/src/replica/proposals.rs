@@ -151,6 +151,7 @@ impl<R> Replica<R> {
         let mut outgoing = Outgoing::default();
         for _ in 0..self.proposals.queue.len() {
             let Some(proposal) = self.proposals.queue.pop_front() else { break };
+            debug_assert!(!proposal.is_fenced, "a fenced proposal does not outlive its term");
             if proposal.min_term > self.term {
                 self.proposals.queue.push_back(proposal);
             } else if !self.is_abandoned(&proposal, is_awaited) {

@@ -86,6 +86,10 @@ impl<R> Reads<R> {
 impl<R> Replica<R> {
     /// Lets the reads numbered below `reads_end` proceed at `index`.
     pub(super) fn release_reads(&mut self, reads_end: u64, index: u64) {
+        debug_assert!(
+            reads_end <= self.reads.end(),
+            "a proof of leadership covers no read that has yet to arrive"
+        );
         let mut local = Vec::new();
         while self.reads.first < reads_end
             && let Some((reader, _)) = self.reads.queue.pop_front()
