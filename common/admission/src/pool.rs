@@ -129,6 +129,7 @@ impl Pool {
                 waker.wake();
             }
         }
+        debug_assert!(!waiters.queue.is_empty() || waiters.wanted == 0, "an empty queue wants nothing");
     }
 }
 
@@ -154,6 +155,7 @@ impl Permit {
     pub(crate) fn resize(&mut self, amount: usize) {
         if amount != self.amount {
             let mut waiters = self.pool.waiters.lock();
+            debug_assert!(self.amount <= self.pool.used(), "a granted permit counts as used");
             self.pool.used.store(self.pool.used() - self.amount + amount, Relaxed);
             self.amount = amount;
             self.pool.serve(&mut waiters);

@@ -86,7 +86,8 @@ impl<T> FairQueue<T> {
 
     /// Queues `item`, whose service will cost `cost`.
     pub fn push(&mut self, ticket: Ticket, cost: u64, item: T) {
-        self.change(ticket.client, |lane| lane.items.insert(ticket, (cost, item)));
+        let replaced = self.change(ticket.client, |lane| lane.items.insert(ticket, (cost, item)));
+        debug_assert!(replaced.is_none(), "a ticket holds one item at a time");
     }
 
     /// The item of `ticket`, if it still waits.
@@ -133,12 +134,16 @@ impl<T> FairQueue<T> {
         }
         let lane = self.lanes.entry(client).or_insert_with(|| Lane { start: now, items: BTreeMap::new() });
         match lane.head() {
-            Some(head) => drop(self.heads.remove(&head)),
+            Some(head) => {
+                let was_listed = self.heads.remove(&head);
+                debug_assert!(was_listed, "the first item of each lane is among the heads");
+            }
             // A client earns no credit while it is idle.
             None => lane.start = lane.start.max(now),
         }
         let result = change(lane);
         self.heads.extend(lane.head());
+        debug_assert!(self.heads.len() <= self.lanes.len(), "a lane has at most one head");
         if self.heads.is_empty() {
             *self = FairQueue { serial: self.serial, ..FairQueue::default() };
         }

@@ -109,6 +109,13 @@ impl Ledger {
             self.rules[kind as usize].insert(subject, rule);
         }
         self.prefix_lengths = self.prefixes.keys().map(String::len).collect();
+        debug_assert!(
+            [Kind::Bytes, Kind::Keys]
+                .iter()
+                .flat_map(|kind| self.rules[*kind as usize].keys())
+                .all(|prefix| self.prefixes.contains_key(prefix)),
+            "every limited prefix has an account"
+        );
     }
 
     /// Whether `user` has any limit.
@@ -162,7 +169,9 @@ impl Ledger {
             return Err(rule.refuse(kind, user));
         }
         let cost_ns = (u128::from(cost) * 1000 * NS_PER_MS).div_ceil(rule.max.into());
-        *paid_at_ns(rule) = now_ns + debt_ns + cost_ns;
+        let new_paid_at_ns = now_ns + debt_ns + cost_ns;
+        let old_paid_at_ns = std::mem::replace(paid_at_ns(rule), new_paid_at_ns);
+        debug_assert!(new_paid_at_ns >= old_paid_at_ns, "a request never lowers its user's debt");
         rule.costs = rule.costs_at(now_ms);
         rule.costs[0] = rule.costs[0].saturating_add(cost);
         rule.second = now_ms / 1000;
@@ -202,8 +211,14 @@ impl Ledger {
     /// Stops counting a lease.
     pub fn remove_lease(&mut self, id: LeaseId) {
         if let Some(user) = self.lease_owners.remove(&id) {
+            debug_assert!(self.leases.get(&user) > 0, "every lease counts for its owner");
             self.leases.add(&user, -1);
         }
+        debug_assert_eq!(
+            self.leases.0.is_empty(),
+            self.lease_owners.is_empty(),
+            "only owned leases are counted"
+        );
     }
 
     /// All leases that count for a user.
@@ -240,6 +255,7 @@ impl Ledger {
         for (prefix, added) in growth {
             let mut reserved = self.reserved.remove(prefix).unwrap_or_default();
             reserved -= *added;
+            debug_assert!(reserved.bytes >= 0 && reserved.keys >= 0, "only reserved room is released");
             if reserved != Size::default() {
                 self.reserved.insert(prefix.clone(), reserved);
             }
@@ -252,6 +268,7 @@ impl Ledger {
             let Some(prefix) = self.prefixes.get_mut(prefix) else { continue };
             if event.revision.main > prefix.counted_at {
                 prefix.size += Size::added_by(event);
+                debug_assert!(prefix.size.bytes >= 0, "a prefix's bytes are never negative");
             }
             if let Some((_, added)) = prefix.counting.as_mut().filter(|(at, _)| event.revision.main > *at) {
                 *added += Size::added_by(event);

@@ -57,6 +57,11 @@ struct Connection {
 
 impl Drop for Connection {
     fn drop(&mut self) {
+        debug_assert_eq!(
+            self.waiting_bytes.load(Relaxed),
+            0,
+            "a connection without calls has no waiting bytes"
+        );
         self.memory.connections.lock().remove(&self.info.id);
     }
 }
@@ -334,6 +339,15 @@ impl Account {
 
 impl Drop for Account {
     fn drop(&mut self) {
+        debug_assert!(
+            self.held_bytes() == 0 && self.assembled_bytes() == 0,
+            "an account without reservations holds no bytes"
+        );
+        debug_assert_eq!(
+            self.progress.awaiting_client.load(Relaxed),
+            0,
+            "only a reservation waits for the client"
+        );
         if let Some(id) = self.id.get() {
             self.memory().accounts.lock().remove(id);
         }
@@ -366,6 +380,10 @@ impl Drop for Waiting<'_> {
         account.memory().waiting_bytes.fetch_sub(bytes, Relaxed);
         if let Some(user) = user {
             let mut users = account.memory().waiting_users.lock();
+            debug_assert!(
+                users.get(&user).is_some_and(|held_bytes| *held_bytes >= bytes),
+                "a waiting call counts for its user"
+            );
             if let Some(held_bytes) = users.remove(&user).filter(|held_bytes| *held_bytes > bytes) {
                 users.insert(user, held_bytes - bytes);
             }
@@ -423,6 +441,10 @@ impl Reservation {
 
 impl Drop for Reservation {
     fn drop(&mut self) {
+        debug_assert!(
+            self.fallback.as_ref().is_none_or(|fallback| fallback.amount() == self.bytes()),
+            "an overdraft counts equally in both of its pools"
+        );
         self.set_awaits_client(false);
         self.account.held_in(self.part).fetch_sub(self.bytes(), Relaxed);
     }
