@@ -106,6 +106,14 @@ impl Comparison<'_> {
         } else {
             Verdict::of(same(&outcomes), different, voters)
         };
+        debug_assert!(
+            lagging == 0 || self.stage == Stage::Refused(Refusal::Disputed),
+            "a lagging voter counts only towards ending a dispute"
+        );
+        debug_assert!(
+            !is_fully_confirmed || verdict == Verdict::Confirmed,
+            "a fully confirmed round is confirmed"
+        );
         Round { verdict, outcomes, is_fully_confirmed, scan_time }
     }
 

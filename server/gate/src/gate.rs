@@ -183,6 +183,10 @@ impl Gate {
             return Ok(());
         }
         let admission = self.admission(host, sender).await?;
+        debug_assert!(
+            admission != Admission::WithoutSnapshots || sender.role != Role::Voter,
+            "only a leader is admitted with damaged records"
+        );
         if admission == Admission::Rejected {
             tracing::warn!(peer, "ignoring a peer that has other data");
         }
@@ -429,6 +433,10 @@ impl Gate {
                 Action::Alarm => host.raise_alarm(None),
                 // The gate opens only after the stored refusal is deleted, so that memory and disk agree.
                 Action::Lift if host.lift() => {
+                    debug_assert!(
+                        !round.outcomes.contains(&Outcome::SameRevision),
+                        "only hashes lift a refusal"
+                    );
                     *self.refusal.lock() = None;
                     // For a refusal from before startup, `Gate::check_start` arranges the second comparison.
                     // `must_compare_again` is not stored. After a restart, the ordinary startup check takes
@@ -461,6 +469,14 @@ impl Gate {
                     return Err(self.stop(comparison.stage));
                 }
             }
+            debug_assert!(
+                round.verdict != Verdict::DiffersFromMajority,
+                "a member that differs from the majority does not go on"
+            );
+            debug_assert!(
+                round.verdict == Verdict::Confirmed || !matches!(comparison.stage, Stage::Refused(_)),
+                "a refused member goes on only if a majority confirms it"
+            );
             return Ok(round);
         }
     }

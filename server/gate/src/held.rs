@@ -170,6 +170,10 @@ impl HeldMessages {
         deliver: &dyn Fn(Message),
     ) -> Option<Sender> {
         use Admission::{UntilItCampaigns, UntilItLeads};
+        debug_assert!(
+            self.held.is_empty() || self.peers.values().any(|state| *state == PeerState::Comparing),
+            "messages are held only while a comparison runs"
+        );
         self.peers.retain(|_, state| !matches!(state, PeerState::Decided { until, .. } if *until <= now));
         let id = message.from();
         let state = self.peers.get(&id).copied();
@@ -203,6 +207,10 @@ impl HeldMessages {
         // Even an admitted peer's message goes through the queue, so that it waits for other comparisons.
         self.held.push(message);
         self.release(now, deliver);
+        debug_assert!(
+            role.is_none() || !self.held.is_empty(),
+            "the message that begins a comparison is held"
+        );
         role.map(|role| Sender { id, role, is_campaigning })
     }
 

@@ -59,6 +59,10 @@ impl Retention {
         let store_us = self.store_time(store, &catalog).await?;
         let Some(horizon) = self.horizon(&catalog, store_us) else { return Ok(()) };
         let kept = Kept { horizon, floors: self.floors(store, &catalog, horizon).await? };
+        debug_assert!(
+            kept.floors.values().all(|floor| *floor < horizon),
+            "nothing expires at or after the horizon"
+        );
 
         let mut expired = Vec::new();
         for base in &catalog.bases {

@@ -232,6 +232,21 @@ impl Tail {
         while self.bytes > LIMIT_BYTES {
             self.drop_oldest();
         }
+        self.check_invariants();
+    }
+
+    /// Checks, in debug builds, that the entries follow the start, and are accounted for.
+    fn check_invariants(&self) {
+        debug_assert_eq!(
+            self.last().map(|last| last.index),
+            self.start.map(|start| start.index + self.entries.len() as u64),
+            "the entries follow the start without a gap"
+        );
+        debug_assert_eq!(
+            self.entries.is_empty(),
+            self.bytes == 0,
+            "the size counts exactly the entries of the tail"
+        );
     }
 
     fn drop_oldest(&mut self) {
@@ -274,6 +289,7 @@ impl Tail {
         while self.start.is_some_and(|start| start.index < index) {
             self.drop_oldest();
         }
+        self.check_invariants();
         self.pending_since = self.entries.iter().find(|entry| entry.is_change).map(|entry| entry.applied_us);
         // Returns the memory that an outage of the store has taken.
         self.entries.shrink_to(4 * self.entries.len().max(1024));

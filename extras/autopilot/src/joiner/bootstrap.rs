@@ -57,6 +57,7 @@ impl Joiner {
             && first.name == self.identity.founders[0]
             && now >= LISTEN
         {
+            debug_assert!(self.is_empty(), "only an empty process consents to a bootstrap");
             self.first_initial_member = Some(first.id);
         }
         // A majority is not enough: a silent founder may hold the data of an existing cluster.
@@ -66,6 +67,11 @@ impl Joiner {
         if !self.has_consent_of_all(&present) {
             return Err(Wait::Bootstrap);
         }
+        debug_assert_eq!(
+            present.len(),
+            self.identity.founders.len(),
+            "a bootstrap needs every initial member"
+        );
         Ok(self.bootstrap_seat(&present))
     }
 

@@ -164,6 +164,11 @@ impl Joiner {
 
     /// Records `seat`, so that a crash before the log is created resumes with the same id and members.
     fn take_seat(&mut self, seat: Seat) -> Step {
+        debug_assert!(
+            seat.members.iter().any(|member| member.id == seat.id),
+            "a joiner starts only under a listed id"
+        );
+        debug_assert!(self.former_id() != Some(seat.id), "a former id never starts with a new log");
         let opened = Record::new(seat.id, seat.cluster_id, &seat.members);
         self.record = Record { seat: Some(seat), ..opened };
         Step::Start

@@ -118,13 +118,17 @@ impl Reconciler {
         let mut first_hold = None;
         for change in self.planner(round).due_changes() {
             let hold = match change {
-                Ok(action) if round.own.may_change => return Ok(Some(action)),
+                Ok(action) if round.own.may_change => {
+                    self.check_action(round, &action);
+                    return Ok(Some(action));
+                }
                 Ok(action) => action.command().map(Hold::Unprotected),
                 Err(hold) => Some(hold),
             };
             first_hold = first_hold.or(hold);
         }
         if let Some(transfer) = self.transfer(round) {
+            self.check_action(round, &transfer);
             return Ok(Some(transfer));
         }
         match first_hold {
@@ -139,6 +143,41 @@ impl Reconciler {
         let planner = self.planner(round);
         let standing = round.learners().filter(|learner| planner.is_standing_learner(learner)).count();
         (standing >= self.limits.max_learners).then_some(NoPlace(standing))
+    }
+
+    /// Checks, in debug builds, that `action` is safe for the member that it names.
+    fn check_action(&self, round: &Round<'_>, action: &Action) {
+        let timers = |id: u64| round.own.member(id).map(|member| self.health.of(member)).unwrap_or_default();
+        match action {
+            Action::Add(member) => {
+                debug_assert!(member.is_learner, "a joiner is added as a learner");
+                debug_assert!(
+                    round.own.member(member.id).is_none() && !round.own.removed.contains(&member.id),
+                    "no member id is used twice"
+                );
+            }
+            Action::Promote(id) => {
+                debug_assert!(timers(*id).healthy.holds(), "only a healthy member is promoted");
+            }
+            Action::Replace(id) | Action::RemoveSilent(id) => {
+                debug_assert!(
+                    *id != round.id && timers(*id).silent.holds(),
+                    "only a silent follower is removed"
+                );
+            }
+            Action::Move(id, _) => {
+                debug_assert!(
+                    timers(*id).absent.holds(),
+                    "a member that answers at its listed URLs is not moved"
+                );
+            }
+            Action::Transfer(id, _) => {
+                debug_assert!(
+                    *id != round.id && timers(*id).healthy.holds(),
+                    "leadership goes only to a healthy follower"
+                );
+            }
+        }
     }
 
     fn planner<'a>(&'a self, round: &Round<'a>) -> Planner<'a> {

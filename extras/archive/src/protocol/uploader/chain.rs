@@ -247,6 +247,10 @@ impl<H: Host> Uploader<H> {
             sum: Sum { hash: 0, is_encrypted: keys != Keys::None },
         };
         let head = *held.head.get_or_insert(fresh);
+        debug_assert!(
+            head.history == history && head.last.index == held.mark.index,
+            "a chain begins at the view that becomes its first base"
+        );
         self.held = Some(held);
         Ok(head)
     }

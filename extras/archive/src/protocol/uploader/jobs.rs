@@ -265,6 +265,7 @@ impl<H: Host> Uploader<H> {
             Some(held) => (held.mark, held.view.clone()),
             None => self.host.view()?,
         };
+        debug_assert!(self.jobs.base.is_none(), "one base is uploaded at a time");
         self.jobs.base = Some(self.host.spawn(Job::Base { head, mark, view })?);
         self.jobs.started_base = Some(mark.index);
         Ok(())

@@ -386,6 +386,12 @@ impl<H: Host> Uploader<H> {
             return Ok(None);
         }
         let last = records.iter().fold(head.last, Mark::advance);
+        debug_assert_eq!(
+            last.index,
+            head.last.index + records.len() as u64,
+            "a segment continues its head without a gap"
+        );
+        debug_assert!(last.index <= end, "a segment ends where its caller has asked, or before");
         let witness = self.host.witness(last.revision, self.settings.keys == Keys::None)?;
         let base = self.jobs.known_base(&head).unwrap_or(0);
         let segment = Segment { after: head.last, last, base, witness, ..head };
