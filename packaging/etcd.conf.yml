@@ -77,9 +77,6 @@
 # Serve the v3 API as JSON over HTTP, as well as gRPC.
 #enable-grpc-gateway: true
 
-# Serve the browser console at /console/, if the JSON gateway is enabled. Not a flag of etcd.
-#enable-console: true
-
 # Serve the v2 API. A cluster that was migrated from etcd accepts v2 writes only if this is given. Not a flag of etcd.
 #enable-v2: true
 
@@ -121,30 +118,6 @@
 
 # Deprecation stage of the v2 store. Stages after not-yet make --enable-v2 default to false; no data is dropped.
 #v2-deprecation: ''
-
-# Bootstrap the cluster, and add, replace and re-address its members, without an operator. Not a flag of etcd.
-#autopilot: false
-
-# Comma-separated names of the initial members, which bootstrap the cluster; by default all in --initial-cluster. Not a flag of etcd.
-#autopilot-founders: []
-
-# Remove a voter that has been unreachable this long, once another member can take its place; 0 disables removal. Not a flag of etcd.
-#autopilot-remove-after: 0
-
-# With --autopilot, the leader transfers leadership to a healthy voter of higher priority. Not a flag of etcd.
-#leader-priority: 0
-
-# PostgreSQL URL, such as postgres://user@host/database, of a database that replaces raft and the local storage engine. Not a flag of etcd.
-#datastore-endpoint: ''
-
-# File with the database password; read for every new connection. Not a flag of etcd.
-#datastore-password-file: ''
-
-# Capacity of the cache of database records, in bytes. Unless it is set, at most half of the memory budget. Not a flag of etcd.
-#datastore-cache-bytes: 268435456
-
-# Time after which an unresponsive member is removed, and no longer delays the deletion of old rows. Not a flag of etcd.
-#datastore-member-timeout: 120000000000 # 2m0s
 
 # Validity of self-signed certificates, in years.
 #self-signed-cert-validity: 1
@@ -227,24 +200,6 @@
 # Number of requests sampled per million.
 #distributed-tracing-sampling-rate: 0
 
-# Where to upload continuous backups: s3://BUCKET/PREFIX, gs://, az:// or file:///DIRECTORY. Not a flag of etcd.
-#archive-url: ''
-
-# Maximum time that a change waits for its upload. Not a flag of etcd.
-#archive-interval: 5000000000 # 5s
-
-# How far back point-in-time restores must reach; older backups are deleted. 0 keeps all backups. Not a flag of etcd.
-#archive-retention: 0
-
-# Maximum time between base snapshots while the data changes. Not a flag of etcd.
-#archive-base-interval: 86400000000000 # 24h0m0s
-
-# Comma-separated age public keys to encrypt backups to. Not a flag of etcd.
-#archive-recipients: []
-
-# File of age public keys, one per line. Not a flag of etcd.
-#archive-recipients-file: ''
-
 # Interval of the corruption check, which compares the members' hashes; 0s (etcd's default) disables it.
 #corrupt-check-time: 14400000000000 # 4h0m0s
 
@@ -292,6 +247,51 @@
 
 # Log entries kept after taking a snapshot, so that slow followers can catch up.
 #snapshot-catchup-entries: 5000
+
+# Where to upload continuous backups: s3://BUCKET/PREFIX, gs://, az:// or file:///DIRECTORY. Not a flag of etcd.
+#archive-url: ''
+
+# Maximum time that a change waits for its upload. Not a flag of etcd.
+#archive-interval: 5000000000 # 5s
+
+# How far back point-in-time restores must reach; older backups are deleted. 0 keeps all backups. Not a flag of etcd.
+#archive-retention: 0
+
+# Maximum time between base snapshots while the data changes. Not a flag of etcd.
+#archive-base-interval: 86400000000000 # 24h0m0s
+
+# Comma-separated age public keys to encrypt backups to. Not a flag of etcd.
+#archive-recipients: []
+
+# File of age public keys, one per line. Not a flag of etcd.
+#archive-recipients-file: ''
+
+# Bootstrap the cluster, and add, replace and re-address its members, without an operator. Not a flag of etcd.
+#autopilot: false
+
+# Comma-separated names of the initial members, which bootstrap the cluster; by default all in --initial-cluster. Not a flag of etcd.
+#autopilot-founders: []
+
+# Remove a voter that has been unreachable this long, once another member can take its place; 0 disables removal. Not a flag of etcd.
+#autopilot-remove-after: 0
+
+# With --autopilot, the leader transfers leadership to a healthy voter of higher priority. Not a flag of etcd.
+#leader-priority: 0
+
+# Serve the browser console at /console/, if the JSON gateway is enabled. Not a flag of etcd.
+#enable-console: true
+
+# PostgreSQL URL, such as postgres://user@host/database, of a database that replaces raft and the local storage engine. Not a flag of etcd.
+#datastore-endpoint: ''
+
+# File with the database password; read for every new connection. Not a flag of etcd.
+#datastore-password-file: ''
+
+# Capacity of the cache of database records, in bytes. Unless it is set, at most half of the memory budget. Not a flag of etcd.
+#datastore-cache-bytes: 268435456
+
+# Time after which an unresponsive member is removed, and no longer delays the deletion of old rows. Not a flag of etcd.
+#datastore-member-timeout: 120000000000 # 2m0s
 
 # Start a single-member cluster from this member's data.
 #force-new-cluster: false

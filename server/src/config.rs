@@ -8,6 +8,8 @@ pub use oxetcd_config::{
     TlsConfig, TlsOptions, TlsVersion, TracingConfig, Url,
 };
 
+use oxetcd_config::Locate;
+use oxetcd_logging::Notice;
 use std::ops::{Deref, DerefMut};
 
 /// The server's complete configuration. The fields of the [`CoreConfig`] can be used as its own.
@@ -35,6 +37,36 @@ impl Config {
     /// When a flag is invalid, or is `--help` or `--version`.
     pub fn parse_flags(flags: impl IntoIterator<Item = impl Into<String>>) -> Result<Config, ConfigError> {
         CoreConfig::parse_flags_with(flags).map(|(core, extras)| Config { core, extras })
+    }
+
+    /// [`Config::load`] with a typed error. Warnings are appended to `notices` even if it fails. For the
+    /// settings of another process, `locate` turns each of its paths into one that this process can open.
+    ///
+    /// # Errors
+    /// When the configuration is invalid, or the command line has `--help` or `--version`.
+    pub fn parse(
+        args: &[String],
+        env: &[(String, String)],
+        notices: &mut Vec<Notice>,
+        locate: Option<Locate<'_>>,
+    ) -> Result<Config, ConfigError> {
+        CoreConfig::parse(args, env, notices, locate).map(|(core, extras)| Config { core, extras })
+    }
+
+    /// Validates flags (without the program name) and an environment. Opens no socket and no file.
+    ///
+    /// # Errors
+    /// With the first invalid setting.
+    pub fn validate_flags(flags: &[String], env: &[(String, String)]) -> Result<(), ConfigError> {
+        CoreConfig::validate_flags::<ExtrasConfig>(flags, env)
+    }
+
+    /// Validates the content of a configuration file. Opens no socket and no file.
+    ///
+    /// # Errors
+    /// With the first invalid setting.
+    pub fn validate_file(content: &[u8]) -> Result<(), ConfigError> {
+        CoreConfig::validate_file::<ExtrasConfig>(content)
     }
 
     /// The settings of the core, which reflect any change that a program has made to those of the extras.

@@ -10,3 +10,4 @@ mod priority;
 mod readiness;
 mod root_password;
 mod slow_dns;
+mod without_extras;

@@ -86,7 +86,7 @@ fn variables_and_flags_override_container_defaults() -> Outcome {
     assert_ne!(plain.cluster.advertise_client[0].host(), "0.0.0.0");
     let args = ["etcd", "--container-defaults", "--data-dir=elsewhere"].map(String::from);
     let env = [("ETCD_ADVERTISE_CLIENT_URLS".to_owned(), "http://member:1".to_owned())];
-    let config = oxetcd_config::Config::parse::<()>(&args, &env, &mut Vec::new(), None)?.0;
+    let config = Config::parse(&args, &env, &mut Vec::new(), None)?;
     assert_eq!(config.member.data_dir, Path::new("elsewhere"));
     assert_eq!(config.cluster.advertise_client[0].to_string(), "http://member:1");
     assert_eq!(config.listen.client[0].to_string(), "http://0.0.0.0:2379");
@@ -119,7 +119,7 @@ fn container_defaults_refuse_client_tls_without_a_listen_url() -> Outcome {
     }
     Config::parse_flags(["--container-defaults", "--auto-tls=false", "--cert-file=", "--peer-auto-tls"])?;
     let env = [("ETCD_AUTO_TLS".to_owned(), "true".to_owned())];
-    assert!(oxetcd_config::Config::validate_flags::<()>(&["--container-defaults".to_owned()], &env).is_err());
+    assert!(Config::validate_flags(&["--container-defaults".to_owned()], &env).is_err());
     Ok(())
 }
 

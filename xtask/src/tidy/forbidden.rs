@@ -12,9 +12,23 @@ const IO: [&str; 6] = ["std::thread", "std::net", "std::fs", "Instant::now", "Sy
 const SPAWNS: [&str; 4] = ["tokio::spawn", "task::spawn", "thread::spawn", "thread::Builder"];
 /// The module that starts a member's tasks and threads, and decides what a panic ends.
 const TASKS: &str = "server/node/src/tasks";
-/// The code that runs outside a member, or after its end.
-const OUTSIDE_MEMBER: [&str; 3] =
-    ["extras/diagnosis/preflight/src/check_move/", "server/src/testing/", "server/src/member/runtime.rs"];
+/// The code of a member.
+const MEMBER: [&str; 7] = [
+    "server/node/src",
+    "server/src",
+    "extras/archive/member/src",
+    "extras/autopilot/member/src",
+    "extras/console/src",
+    "extras/postgres/member/src",
+    "extras/timeline/src",
+];
+/// Its parts that run outside a member, or after its end.
+const OUTSIDE_MEMBER: [&str; 4] = [
+    "server/src/testing/",
+    "server/src/member/runtime.rs",
+    "extras/archive/member/src/prepared.rs",
+    "extras/postgres/member/src/load.rs",
+];
 
 pub(super) fn check(sources: &Sources, cores: &Table) -> Vec<String> {
     let mut violations = Vec::new();
@@ -55,7 +69,7 @@ fn is_member(file: &str) -> bool {
     let is_exempt = is_below(file, TASKS)
         || file.ends_with("tests.rs")
         || OUTSIDE_MEMBER.iter().any(|path| file.starts_with(path));
-    (is_below(file, "server/node/src") || is_below(file, "server/src")) && !is_exempt
+    MEMBER.iter().any(|dir| is_below(file, dir)) && !is_exempt
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@
 
 mod cycles;
 mod dependencies;
+mod extras;
 mod features;
 mod forbidden;
 mod manifests;
@@ -36,6 +37,7 @@ fn check(root: &Path) -> Result<Vec<String>> {
     Ok([
         dependencies::check(&crates, &tables::allowed(&document)?, &tables::restricted(&document)?),
         manifests::check(root, &crates)?,
+        extras::check(&crates, &sources),
         features::check(&crates, &tables::intrusive(&document)?)?,
         forbidden::check(&sources, &tables::cores(&document)?),
         cycles::check(&folders, &sources),

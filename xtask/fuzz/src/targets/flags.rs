@@ -1,8 +1,8 @@
 //! The server's flags and environment, one to a line. Files and hosts that they name are not accessed.
 
 use crate::MemoryBound;
-use oxetcd_config::{Config, shown_arguments};
-use oxetcd_server::config::ExtrasConfig;
+use oxetcd_config::shown_arguments;
+use oxetcd_server::config::Config;
 
 /// The heap limit.
 pub const MEMORY: MemoryBound = MemoryBound { factor: 128, constant_kib: 1024 };
@@ -22,5 +22,5 @@ fn parse(input: &[u8]) -> bool {
         }
     }
     shown_arguments(&flags);
-    Config::validate_flags::<ExtrasConfig>(&flags, &env).is_ok()
+    Config::validate_flags(&flags, &env).is_ok()
 }
