@@ -13,12 +13,16 @@ mod http;
 mod member;
 mod notify;
 mod port;
+mod runtime;
+mod sockets;
 #[cfg(feature = "testing")]
 mod testing;
+mod waiting;
 
 pub use error::Error;
-pub use member::{Addresses, Member};
+pub use member::Member;
 pub use oxetcd_node::{DataError, FatalError, MembershipError, SettingError};
+pub use sockets::Addresses;
 #[cfg(feature = "testing")]
 pub use testing::{TestCluster, TestMember};
 

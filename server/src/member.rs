@@ -1,15 +1,7 @@
 //! A running member and its listeners.
 
 mod root_user;
-mod runtime;
 mod smb;
-mod sockets;
-mod waiting;
-
-pub(crate) use runtime::MemberRuntime;
-pub use sockets::Addresses;
-#[cfg_attr(not(feature = "extras"), allow(unused_imports, reason = "only some extras wait"))]
-pub(crate) use waiting::wait_for_cluster;
 
 use crate::{
     Error,
@@ -19,14 +11,16 @@ use crate::{
     extras::{self, Extras},
     http::{Http, PeerCertificates, PeerHttp, Role, check_all},
     port::{Port, Speaks},
+    runtime::{self, MemberRuntime},
+    sockets::{Addresses, Sockets, net_limits},
+    waiting,
 };
 use futures::future::BoxFuture;
 use oxetcd_checks::{RootPassword, certificates, check_unnamed_dir, membership, read_root_password};
 use oxetcd_node::{FatalError, Node, PreparedNode, RestoreAgreement, RunningNode};
 use oxetcd_services::Audit;
 use oxetcd_storage::EngineFactory;
-use oxetcd_transport::server::{ConnectionLimits, Listener, serve};
-use sockets::Sockets;
+use oxetcd_transport::server::{Listener, serve};
 use std::sync::Arc;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -357,14 +351,6 @@ fn lock_memory() -> Result<(), Error> {
 fn lock_memory() -> Result<(), Error> {
     tracing::warn!("--memory-mlock has no effect: it is supported only on Linux");
     Ok(())
-}
-
-fn net_limits(config: &CoreConfig) -> ConnectionLimits {
-    ConnectionLimits {
-        max_concurrent_streams: config.listen.max_concurrent_streams,
-        keepalive_interval: config.listen.keepalive.interval,
-        keepalive_timeout: config.listen.keepalive.timeout,
-    }
 }
 
 #[cfg(test)]

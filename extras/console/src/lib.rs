@@ -15,8 +15,8 @@ use decode::Decode;
 use http::Request;
 use oxetcd_config::{Config, flags};
 use oxetcd_node::{
-    Node,
-    extra::{Audience, Extra, Host, Route},
+    Host, Node,
+    extra::{Audience, Extra, Route},
 };
 use oxetcd_transport::server::{Drained, Text};
 use std::sync::Arc;

@@ -14,8 +14,8 @@ mod samples;
 
 use file::TimelineFile;
 use oxetcd_node::{
-    FatalError,
-    extra::{Audience, Extra, Host, Route},
+    FatalError, Host,
+    extra::{Audience, Extra, Route},
     unix_nanos,
 };
 use parking_lot::Mutex;

@@ -22,6 +22,7 @@ pub mod extra;
 mod fatal;
 mod handles;
 mod health;
+mod host;
 mod integrity;
 mod leader;
 mod lessor;
@@ -55,6 +56,7 @@ pub use handles::{
     SnapshotStream, Users, V2, WatchStream, Watches,
 };
 pub use handles::{LaterEvents, OnCreate, WatchStreamOptions};
+pub use host::{Fitness, Host};
 pub use lifecycle::{
     Closer, DataCheck, OpenedNode, PreparedNode, RunningNode, check_auth_tokens, check_data,
     check_initial_cluster, check_tls, open_copy,

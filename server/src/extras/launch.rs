@@ -1,12 +1,9 @@
 //! The extras' part in the startup of a member, in the order of its phases.
 
 use super::ExtrasConfig;
-use crate::{Error, member::MemberRuntime};
+use crate::{Error, runtime::MemberRuntime};
 use oxetcd_config::Config;
-use oxetcd_node::{
-    FatalError, OpenedNode, PreparedNode,
-    extra::{Extra, Host},
-};
+use oxetcd_node::{FatalError, Host, OpenedNode, PreparedNode, extra::Extra};
 use oxetcd_storage::EngineFactory;
 use std::{fs, io, sync::Arc};
 
@@ -74,7 +71,7 @@ impl Extras {
                 };
                 let found = member.wait(config, node.peer_client());
                 let outcome =
-                    crate::member::wait_for_cluster(node, runtime, has_own_engine, &wait, found).await?;
+                    crate::waiting::wait_for_cluster(node, runtime, has_own_engine, &wait, found).await?;
                 if let Outcome::DirectoryChanged = outcome {
                     oxetcd_datadir::ensure_complete(&config.member.data_dir).map_err(FatalError::from)?;
                     pending = PendingMember::enter(settings, config, &self.autopilot)?;

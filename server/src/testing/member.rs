@@ -1,7 +1,7 @@
 //! One member of a test: its ports, its directory, and its current run.
 
 use super::network::{Network, Route, Traffic};
-use crate::{Member, config::Config, member::MemberRuntime};
+use crate::{Member, config::Config, runtime::MemberRuntime};
 use futures::future::try_join_all;
 use std::{io, sync::Arc};
 use tempfile::TempDir;

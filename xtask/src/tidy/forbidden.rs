@@ -25,7 +25,7 @@ const MEMBER: [&str; 7] = [
 /// Its parts that run outside a member, or after its end.
 const OUTSIDE_MEMBER: [&str; 4] = [
     "server/src/testing/",
-    "server/src/member/runtime.rs",
+    "server/src/runtime.rs",
     "extras/archive/member/src/prepared.rs",
     "extras/postgres/member/src/load.rs",
 ];

@@ -14,8 +14,8 @@ use oxetcd_archive::{Archiver, Batch};
 use oxetcd_config::Config;
 use oxetcd_machine::{Effects, Machine, Outcome, meta::Applied};
 use oxetcd_node::{
-    FatalError,
-    extra::{Extra, Host, Observer},
+    FatalError, Host,
+    extra::{Extra, Observer},
     log::DecidedChange,
 };
 use parking_lot::Mutex;

@@ -3,7 +3,7 @@
 use futures::{FutureExt, future::BoxFuture};
 use oxetcd_archive::{Source, View};
 use oxetcd_machine::Machine;
-use oxetcd_node::extra::Host;
+use oxetcd_node::Host;
 use std::{io, sync::Arc};
 
 pub(crate) struct MemberSource(pub(crate) Host);

@@ -1,10 +1,15 @@
 //! The autopilot of a running member: its state, and its additional conditions for the member's readiness.
 
-use crate::{AutopilotConfig, AutopilotMetrics, listed, record_action, route, sorted};
+mod route;
+
+use crate::{AutopilotConfig, AutopilotMetrics, PATH, listed, record_action, sorted};
 use oxetcd_autopilot::Running;
 use oxetcd_config::Config;
 use oxetcd_leadership::is_standby;
-use oxetcd_node::extra::{Audience, Extra, Host, Route};
+use oxetcd_node::{
+    Host,
+    extra::{Audience, Extra, Route},
+};
 use parking_lot::Mutex;
 use std::{
     collections::BTreeMap,
@@ -38,7 +43,7 @@ pub struct Autopilot {
 
 impl Extra for Autopilot {
     fn routes(self: Arc<Self>) -> Vec<Route> {
-        vec![Route::new(Audience::Peers, route::PATH, self, route::answer)]
+        vec![Route::new(Audience::Peers, PATH, self, route::answer)]
     }
 
     /// Passes once this member and the voters that have dialed it at its listed peer URLs make a quorum, so a

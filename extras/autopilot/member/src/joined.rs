@@ -7,7 +7,7 @@ use super::{
 use crate::{AutopilotConfig, error::AutopilotError};
 use oxetcd_autopilot::Record;
 use oxetcd_config::Config;
-use oxetcd_node::{FatalError, extra::Host};
+use oxetcd_node::{FatalError, Host};
 use std::collections::BTreeSet;
 
 /// Checks whether autopilot has replaced this member, and otherwise clears its request for a replacement.

@@ -16,7 +16,6 @@ mod failure;
 mod files;
 mod joined;
 mod metrics;
-mod route;
 mod running;
 mod survey;
 mod waiting;
@@ -35,6 +34,8 @@ use oxetcd_config::{ClusterError, ClusterState, Config, Url};
 use oxetcd_machine::Member;
 use std::time::{Duration, Instant};
 
+/// The route that returns a process's report. A POST of peer URLs asks for theirs to be fetched.
+const PATH: &str = "/autopilot";
 /// How long a reason for waiting must persist before it is logged. During an election, the advice in the
 /// message would be wrong.
 const LOG_AFTER: Duration = Duration::from_secs(3);

@@ -11,7 +11,7 @@ use oxetcd_autopilot::{Action, Answer, Limits, NoPlace, Progress, Reconciler, Re
 use oxetcd_config::{Config, Url};
 use oxetcd_hooks::Timer;
 use oxetcd_machine::MemberChange;
-use oxetcd_node::{Error, extra::Host};
+use oxetcd_node::{Error, Host};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, atomic::Ordering},

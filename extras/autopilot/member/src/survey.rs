@@ -1,7 +1,7 @@
 //! Finds the other processes, and fetches their reports.
 
 use super::{listed, sorted};
-use crate::route::PATH;
+use crate::PATH;
 use futures::future::join_all;
 use http::StatusCode;
 use oxetcd_api::internal::limits;

@@ -7,7 +7,7 @@ use super::{
     initial_members, member, record_action, sorted,
     survey::{call, seeds, survey},
 };
-use crate::{AutopilotConfig, AutopilotMetrics, error::AutopilotError, route};
+use crate::{AutopilotConfig, AutopilotMetrics, PATH, error::AutopilotError};
 use http::{HeaderMap, StatusCode};
 use oxetcd_autopilot::{Contacts, Identity, Joiner, PeerFinder, Record, Step, Stranger, Wait};
 use oxetcd_config::Config;
@@ -111,7 +111,7 @@ impl PendingMember {
 
     /// Answers a request for `path` on a peer listener.
     pub fn answer_peer(&self, path: &str, headers: &HeaderMap) -> Text {
-        if path == route::PATH {
+        if path == PATH {
             return Text::json(serde_json::to_string(&self.joiner.lock().report()).unwrap_or_default());
         }
         // A member at these URLs has tried to reach this one by raft.

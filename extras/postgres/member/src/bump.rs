@@ -4,7 +4,7 @@
 //! The forced member leads one term for that purpose alone, before it loads its state. Every member then applies the
 //! bump before it serves, because it precedes that member's registration in the log.
 
-use crate::load::retry;
+use crate::retry::retry;
 use oxetcd_config::Config;
 use oxetcd_datastore::{Batch, Claim, Entry, Leader, LogStore};
 use oxetcd_machine::bump;

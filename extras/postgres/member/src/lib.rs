@@ -8,6 +8,7 @@ mod config;
 mod error;
 mod load;
 mod log;
+mod retry;
 mod start;
 
 pub use config::{DatastoreConfig, DatastoreEndpoint, FLAGS};

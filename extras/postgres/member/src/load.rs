@@ -12,6 +12,7 @@
 use crate::{
     DatastoreConfig, DatastoreError, bump,
     log::{Inbox, Mailbox, Membership, RecordingFlag, reader_id},
+    retry::{RETRY_DELAY, retry},
 };
 use oxetcd_config::{ClusterState, Config};
 use oxetcd_datadir::Marker;
@@ -26,11 +27,8 @@ use oxetcd_node::{
 use oxetcd_postgres::{Contents, Database, Settings};
 use oxetcd_storage::Buffer;
 use oxetcd_storage_cached::{CachedEngine, Error as EngineError, Options, RecordStore};
-use std::{mem::DropGuard, panic::resume_unwind, path::Path, sync::Arc, thread, time::Duration};
+use std::{mem::DropGuard, panic::resume_unwind, path::Path, sync::Arc, thread};
 
-/// The pause between two attempts to call the database.
-const RETRY_DELAY: Duration = Duration::from_millis(250);
-const ATTEMPTS_PER_WARNING: u64 = 20;
 /// How many empty reads of the log are blamed on a stale server, before the rows count as trimmed.
 const MAX_EMPTY_READS: u32 = 40;
 /// What a member says of a database that k3s has used.
@@ -282,23 +280,4 @@ pub fn check_no_raft_data(config: &Config) -> Result<(), FatalError> {
     let dir = config.member.dir();
     let has_files = dir.snap().read_dir().is_ok_and(|mut files| files.next().is_some());
     if has_files || has_log(config) { Err(DatastoreError::RaftData(dir.member()).into()) } else { Ok(()) }
-}
-
-/// Repeats `call` while it fails for a transient reason.
-pub(super) async fn retry<T, F: Future<Output = Result<T, StoreError>>>(
-    call: impl Fn() -> F,
-) -> Result<T, FatalError> {
-    let mut attempts = 0;
-    loop {
-        match call().await {
-            Err(error) if error.severity == Severity::Transient => {
-                if attempts % ATTEMPTS_PER_WARNING == 0 {
-                    tracing::warn!(%error, "waiting for the database");
-                }
-                attempts += 1;
-                tokio::time::sleep(RETRY_DELAY).await;
-            }
-            result => return Ok(result.map_err(DatastoreError::Store)?),
-        }
-    }
 }

@@ -1,16 +1,14 @@
 //! The seam at which an *extra*, a feature that etcd lacks, plugs into a running member.
 //!
-//! The program that assembles the server creates its extras from a [`Host`], before the first entry is
+//! The program that assembles the server creates its extras from a [`Host`](crate::Host), before the first entry is
 //! applied. Their list then never changes, and the member calls them in its order.
 //!
 //! An extra changes replicated state only as a client does, through the log. So members with different extras
 //! can share a cluster.
 
-mod host;
 mod route;
 
 pub use crate::tasks::blocking;
-pub use host::{Fitness, Host};
 pub use route::{Audience, Route};
 
 use crate::{FatalError, log::DecidedChange};
@@ -35,7 +33,7 @@ pub trait Extra: Send + Sync {
     /// A snapshot is about to replace the state. No reader sees the new state before this returns.
     fn before_snapshot(&self) {}
 
-    /// The member has joined its cluster. It may block, and may start tasks through the [`Host`].
+    /// The member has joined its cluster. It may block, and may start tasks through the [`Host`](crate::Host).
     ///
     /// # Errors
     /// If the member must not serve.

@@ -2,13 +2,13 @@
 
 use super::closer::{Closer, Threads};
 use crate::{
-    FatalError, Node,
+    FatalError, Host, Node,
     bootstrap::StopExport,
     coordination::{
         contact, downgrade, enrol::enrol, lenient_peers, publish::publish, transfer_before_shutdown,
         version_monitor,
     },
-    extra::{Extra, Host},
+    extra::Extra,
     integrity::{check_joined, check_restored_peers, check_start, restore_bump_marker},
     startup::{Components, Started},
     tasks::{blocking, job, monitor},

@@ -2,18 +2,18 @@
 
 use super::RunningNode;
 use crate::{
-    FatalError, OpenedLog, SettingError,
+    FatalError, Host, Node, OpenedLog, SettingError,
     bootstrap::{Address, BootOptions, Booted, Forcing, Joining, boot, bump_as_agreed},
     coordination::{
         data_loss::Returning,
         discover, join, quorum,
         restore::{Proposing, RestoreAgreement},
     },
-    extra::{Extra, Host},
+    extra::Extra,
     observe::transport::{count_refusals, count_reloads},
     overload::MemoryBudget,
     peer::PeerClient,
-    startup::{boot_options, run, run_on},
+    startup::{PlugIn, boot_options, run, run_on},
     tls::Secure,
 };
 use oxetcd_config::Config;
@@ -226,14 +226,15 @@ impl OpenedNode {
     /// When the token settings are unusable, or a thread cannot be started.
     pub fn run(self, plug_in: impl FnOnce(&Host) -> Vec<Arc<dyn Extra>>) -> Result<RunningNode, FatalError> {
         let PreparedNode { config, tls, metrics, .. } = self.prepared;
+        let plug_in: PlugIn<'_> = Box::new(|member| plug_in(&Host { node: Node(member.clone()) }));
         match self.data {
             Data::Files(booted, _) => {
                 let committed = booted.node.commit();
-                let (started, stop_export) = run(&config, *booted, metrics, tls.dialer, Box::new(plug_in))?;
+                let (started, stop_export) = run(&config, *booted, metrics, tls.dialer, plug_in)?;
                 Ok(RunningNode::new(started, Some(stop_export), committed, config))
             }
             Data::Log(log) => {
-                let started = run_on(&config, *log, metrics, tls.dialer, Box::new(plug_in))?;
+                let started = run_on(&config, *log, metrics, tls.dialer, plug_in)?;
                 Ok(RunningNode::new(started, None, 0, config))
             }
         }

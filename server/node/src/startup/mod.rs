@@ -9,12 +9,12 @@ pub(crate) use components::Components;
 pub(crate) use with_raft::run;
 
 use crate::{
-    FatalError, LogLink, Node, OpenedLog, PeerLink,
+    FatalError, LogLink, OpenedLog, PeerLink,
     authn::Logins,
     bootstrap::{BootOptions, HeldDir},
     clock::Clock,
     database::Database,
-    extra::{Extra, Host},
+    extra::Extra,
     integrity::check_periodically,
     log::{ClusterRules, Log, Sink},
     peer::Dialer,
@@ -73,7 +73,7 @@ pub fn lease_config(config: &Config) -> LeaseConfig {
 type MakePeerHost = Box<dyn FnOnce(PeerLink) -> Arc<dyn PeerHost> + Send>;
 
 /// Creates the extras of a member.
-pub(crate) type PlugIn<'a> = Box<dyn FnOnce(&Host) -> Vec<Arc<dyn Extra>> + 'a>;
+pub(crate) type PlugIn<'a> = Box<dyn FnOnce(&Arc<Components>) -> Vec<Arc<dyn Extra>> + 'a>;
 
 /// A log and the state that it has loaded.
 struct Parts {
@@ -164,7 +164,7 @@ fn start<L: FnOnce() + Send + 'static>(
     sample(metrics, database, log, admission, &hub);
     // The stored limits are in force before the first request.
     member.sharing.refresh();
-    let extras: Arc<[_]> = plug_in(&Host { node: Node(member.clone()) }).into();
+    let extras: Arc<[_]> = plug_in(&member).into();
     let apply = ApplyLoop {
         database: database.clone(),
         log: log.clone(),

@@ -1,10 +1,9 @@
 //! Binds a member's listeners.
 
-use super::runtime::within;
-use crate::Error;
-use oxetcd_config::Url;
+use crate::{Error, runtime::within};
+use oxetcd_config::{Config, Url};
 use oxetcd_node::PreparedNode;
-use oxetcd_transport::server::{Listener, bind_all, share_descriptors};
+use oxetcd_transport::server::{ConnectionLimits, Listener, bind_all, share_descriptors};
 use std::net::SocketAddr;
 use tokio::runtime::Handle;
 
@@ -24,16 +23,16 @@ pub struct Addresses {
 }
 
 /// Sockets of a member, bound before anything is written.
-pub(super) struct Sockets {
-    pub(super) client: Vec<Listener>,
-    pub(super) client_http: Vec<Listener>,
-    pub(super) metrics: Vec<Listener>,
-    pub(super) peer: Vec<Listener>,
+pub(crate) struct Sockets {
+    pub(crate) client: Vec<Listener>,
+    pub(crate) client_http: Vec<Listener>,
+    pub(crate) metrics: Vec<Listener>,
+    pub(crate) peer: Vec<Listener>,
 }
 
 impl Sockets {
     /// Binds all listeners. The peer sockets are registered with the runtime `control`.
-    pub(super) async fn bind(node: &PreparedNode, control: &Handle) -> Result<Sockets, Error> {
+    pub(crate) async fn bind(node: &PreparedNode, control: &Handle) -> Result<Sockets, Error> {
         let listen = &node.config().listen;
         let bind = async |urls: &[Url], tls| {
             bind_all(urls.iter().map(Url::as_str), listen.socket.reuse_port, tls).await
@@ -55,7 +54,7 @@ impl Sockets {
         Ok(sockets)
     }
 
-    pub(super) fn addresses(&self) -> Addresses {
+    pub(crate) fn addresses(&self) -> Addresses {
         let of = |listeners: &[Listener]| listeners.iter().filter_map(Listener::tcp_address).collect();
         Addresses {
             client: of(&self.client),
@@ -63,5 +62,14 @@ impl Sockets {
             metrics: of(&self.metrics),
             peer: of(&self.peer),
         }
+    }
+}
+
+/// The limits of every listener's connections.
+pub(crate) fn net_limits(config: &Config) -> ConnectionLimits {
+    ConnectionLimits {
+        max_concurrent_streams: config.listen.max_concurrent_streams,
+        keepalive_interval: config.listen.keepalive.interval,
+        keepalive_timeout: config.listen.keepalive.timeout,
     }
 }

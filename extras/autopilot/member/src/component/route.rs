@@ -1,18 +1,16 @@
 //! Autopilot's route on the peer listener.
 
-use crate::Autopilot;
+use super::Autopilot;
 use http::{Method, Request, StatusCode};
 use http_body_util::{BodyExt, Limited};
 use oxetcd_node::Error;
 use oxetcd_transport::server::{Drained, Text};
 use std::sync::Arc;
 
-/// Returns a process's report. A POST of peer URLs asks for theirs to be fetched.
-pub(crate) const PATH: &str = "/autopilot";
 /// The limit of a caller's list of URLs.
 const BODY_LIMIT_BYTES: usize = 16 << 10;
 
-/// Serves [`PATH`] on a running member.
+/// Serves [`PATH`](crate::PATH) on a running member.
 pub(super) async fn answer(autopilot: Arc<Autopilot>, request: Request<Drained>) -> Text {
     if autopilot.host.stopping().is_cancelled() {
         return Text::error(StatusCode::SERVICE_UNAVAILABLE, Error::Stopped.to_string());

@@ -1,9 +1,10 @@
 //! Runs the peer and metrics listeners while the process waits for its peers, before it can run as a member.
 
-use super::{MemberRuntime, net_limits, sockets::Sockets};
 use crate::{
     Error,
     http::{Access, PeerCertificates, Role, Wait, WaitingHttp},
+    runtime::MemberRuntime,
+    sockets::{Sockets, net_limits},
 };
 use oxetcd_node::{FatalError, OpenedNode, PreparedNode, check_auth_tokens};
 use oxetcd_transport::server::serve;
@@ -30,7 +31,7 @@ pub(crate) async fn wait_for_cluster<T>(
 }
 
 /// Lets a restored member agree with its peers on their revision, if it must. Returns it with fresh sockets.
-pub(super) async fn agree_on_revision(
+pub(crate) async fn agree_on_revision(
     node: OpenedNode,
     sockets: Sockets,
     runtime: &MemberRuntime,

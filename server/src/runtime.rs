@@ -22,10 +22,10 @@ const MAX_CONTROL_WORKERS: usize = 4;
 pub(crate) struct MemberRuntime {
     pub(crate) handle: Handle,
     pub(crate) control: Handle,
-    pub(super) renewals: Handle,
+    pub(crate) renewals: Handle,
     runtimes: Option<[Runtime; 3]>,
     /// Set once the member's threads run.
-    pub(super) closer: Option<Closer>,
+    pub(crate) closer: Option<Closer>,
 }
 
 impl MemberRuntime {
@@ -59,7 +59,7 @@ impl MemberRuntime {
 }
 
 /// Polls `work` in the caller's task. The tasks, sockets and timers that it makes belong to `runtime`.
-pub(super) async fn within<T>(runtime: Handle, work: impl Future<Output = T>) -> T {
+pub(crate) async fn within<T>(runtime: Handle, work: impl Future<Output = T>) -> T {
     let mut work = pin!(work);
     poll_fn(|context| {
         let _entered = runtime.enter();
