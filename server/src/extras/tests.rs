@@ -57,6 +57,18 @@ fn the_flags_of_extras_are_unique_and_marked() {
 }
 
 #[test]
+fn a_database_turns_off_defragmentation_and_autopilot() {
+    let flags = ["--auto-defrag-free-percent=50", "--autopilot", "--datastore-endpoint=postgres://db/etcd"];
+    for (flags, is_on) in [(&flags[..2], true), (&flags[..], false)] {
+        let (config, extras) = Config::parse_flags_with::<ExtrasConfig>(flags.iter().copied()).unwrap();
+        assert_eq!(
+            [config.auto_defrag.is_some(), extras.autopilot.is_some(), config.delegated.membership],
+            [is_on; 3]
+        );
+    }
+}
+
+#[test]
 fn the_metrics_of_extras_are_in_the_manual() {
     let metrics = Metrics::new(Default::default());
     let of_core = metrics.render();

@@ -33,17 +33,13 @@ fn no_flags_give_the_default_member() {
 }
 
 #[test]
-fn automatic_defragmentation_needs_a_percentage_below_100_and_a_local_engine() {
+fn automatic_defragmentation_needs_a_percentage_below_100() {
     let thresholds =
         |args: &[&str]| good(args).auto_defrag.map(|config| (config.free_percent, config.free_bytes));
     assert_eq!(thresholds(&[]), None);
     assert_eq!(thresholds(&["--auto-defrag-free-percent=0", "--auto-defrag-free-megabytes=5"]), None);
     assert_eq!(thresholds(&["--auto-defrag-free-percent=99"]), Some((99, 100 << 20)));
     assert_eq!(thresholds(&["--auto-defrag-free-percent=1", "--auto-defrag-free-megabytes=0"]), Some((1, 0)));
-    assert_eq!(
-        thresholds(&["--auto-defrag-free-percent=50", "--datastore-endpoint=postgres://db/etcd"]),
-        None
-    );
     let refusal = |flag| reason(&load(&[flag], &[]).expect_err(flag));
     assert!(refusal("--auto-defrag-free-percent=100").contains("from 0 to 99"));
     assert!(refusal("--auto-defrag-free-megabytes=5").contains("without --auto-defrag-free-percent"));
