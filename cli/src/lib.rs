@@ -33,6 +33,7 @@ mod input;
 mod interrupt;
 mod lock_guard;
 pub mod log;
+mod member_lookup;
 mod offline;
 pub mod print;
 pub mod progress;

@@ -10,8 +10,7 @@ const FUTURE_REVISION: &str = "`etcdctl endpoint status -w fields` shows the cur
 pub(crate) const FORMATS: &str = "the formats are simple, fields, json, protobuf and table";
 pub(crate) const LIMITS: &str = "`etcdctl limit list` shows the limits and their use";
 pub(crate) const LEASE_ID: &str = "a lease ID is hexadecimal; `etcdctl lease list` shows them";
-pub(crate) const MEMBER_ID: &str =
-    "a member ID is hexadecimal; it is the first column of `etcdctl member list`";
+pub(crate) const NO_SUCH_MEMBER: &str = "no member has that name or ID; `etcdctl member list` shows both, but no name before a member's first start";
 const QUORUM: &str = "some members cannot be reached, and the others did not answer in time, so the cluster \
                                  may have lost its quorum; `etcdctl doctor` looks for the cause";
 pub(crate) const DOCTOR: &str = "`etcdctl doctor` looks for the cause";
@@ -57,8 +56,10 @@ pub(crate) fn of(error: &(dyn std::error::Error + 'static)) -> Option<&'static s
         ErrorKind::PermissionDenied => "`etcdctl user get NAME --detail` shows a user's permissions",
         ErrorKind::UserNotFound => "`etcdctl user list` shows the users, and `etcdctl user add` adds one",
         ErrorKind::RoleNotFound => "`etcdctl role list` shows the roles, and `etcdctl role add` adds one",
-        ErrorKind::MemberNotFound => "`etcdctl member list` shows the members' IDs",
-        ErrorKind::BadLeaderTransferee => "name a voting member by its ID, which `etcdctl member list` shows",
+        ErrorKind::MemberNotFound => NO_SUCH_MEMBER,
+        ErrorKind::BadLeaderTransferee => {
+            "give the name or ID of a voting member; `etcdctl member list` shows them"
+        }
         ErrorKind::NotSupportedForLearner => "name a voting member with --endpoints",
         ErrorKind::NoLeader
         | ErrorKind::Timeout

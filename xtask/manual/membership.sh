@@ -28,11 +28,11 @@ add_learner() {
 }
 add_voter() {
     add_learner $1 m$1
-    address=192.0.2.$1 follow docs/operations.md "Add a member" 3
+    name=m$1 follow docs/operations.md "Add a member" 3
 }
 remove_member() {
     follow docs/operations.md "Add and remove members"
-    address=192.0.2.$1 follow docs/operations.md "Remove a member"
+    name=m$1 follow docs/operations.md "Remove a member"
 }
 force_new_cluster() {
     on $1 docs/recovery.md "After losing the quorum" 1

@@ -1,4 +1,4 @@
-# docs/operations.md, except for "Autopilot".
+# docs/operations.md, except for "Autopilot", "Two servers and an arbiter" and "Move to the other site".
 . "$CHECKOUT/xtask/manual/production.sh"
 . "$CHECKOUT/xtask/manual/membership.sh"
 start_production_cluster
@@ -35,7 +35,7 @@ etcdctl put state moved
 at 9 eventually has state moved
 etcdctl member list | grep -F 'm4, https://192.0.2.9:2380, https://192.0.2.9:2379'
 
-remove_member 9
+remove_member 4
 eventually has_exited "$(<host4/pid)"
 has_voters 3
 

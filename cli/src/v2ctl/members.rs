@@ -3,6 +3,12 @@
 use super::{
     cluster::{Call, Cluster},
     error::RequestError,
+    keys::{Get, Keys},
+};
+use crate::{
+    args::Failure,
+    exit,
+    member_lookup::{Listed, MemberList},
 };
 use bytes::Bytes;
 use http::{Method, Response};
@@ -39,6 +45,20 @@ impl Members<'_> {
         Ok(read::<List>(response.body())?.members)
     }
 
+    /// Lists the members linearizably. The API has no such request, so a quorum read of the keys first makes a
+    /// member catch up. The list counts only if it comes from that same member.
+    async fn list_current(&self, deadline: Instant) -> Result<Vec<Member>, RequestError> {
+        loop {
+            Keys(self.0).get("/", Get { quorum: true, ..Get::default() }).await?;
+            let endpoints = self.0.endpoint_list();
+            let members = self.list(deadline).await?;
+            // A failover would have changed the order of the endpoints.
+            if self.0.endpoint_list() == endpoints {
+                return Ok(members);
+            }
+        }
+    }
+
     pub(super) async fn leader(&self, deadline: Instant) -> Result<Member, RequestError> {
         let response = self.0.call(&Call::get(format!("{PATH}/leader")), Some(deadline)).await?;
         expect(&response, &[200])?;
@@ -72,6 +92,22 @@ impl Members<'_> {
         let path = escape_path(&clean_path(&format!("{PATH}/{id}")));
         let response = self.0.call(&Call::new(Method::DELETE, path), Some(deadline)).await?;
         expect(&response, &[204, 410])
+    }
+}
+
+impl MemberList for Members<'_> {
+    async fn read(&self, linearizable: bool, deadline: Instant) -> Result<Vec<Listed>, Failure> {
+        let members =
+            if linearizable { self.list_current(deadline).await } else { self.list(deadline).await };
+        let listed = |member: Member| {
+            let id = u64::from_str_radix(&member.id, 16).ok()?;
+            Some(Listed { id, name: member.name, peer_urls: member.peer_urls })
+        };
+        Ok(members
+            .map_err(|error| Failure::new(exit::ERROR, error))?
+            .into_iter()
+            .filter_map(listed)
+            .collect())
     }
 }
 

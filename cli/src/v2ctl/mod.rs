@@ -45,8 +45,8 @@ pub async fn run(args: Vec<Vec<u8>>, out: Output) -> u8 {
         Err(failure) => {
             // Flush first, so that the output precedes the error message.
             out.flush();
-            if let Some(message) = failure.message {
-                errln!("{message}");
+            for line in failure.message.iter().chain(&failure.outcome) {
+                errln!("{line}");
             }
             if let Some(hint) = failure.hint {
                 crate::remedy::show(hint);

@@ -25,6 +25,7 @@ mod hints;
 mod history;
 mod import;
 mod leaks;
+mod member_names;
 mod messages;
 mod operations;
 mod pipes;

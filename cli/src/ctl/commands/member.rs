@@ -1,6 +1,6 @@
 //! `member`: lists and changes the cluster's members.
 
-use super::{bad_args, expect_args, failed, is_serializable, parse_member_id, text};
+use super::{bad_args, expect_args, failed, is_serializable, member_argument, text};
 use crate::{
     args::{Command, Failure, Flag, Invocation},
     ctl::{MAINTENANCE, Session},
@@ -11,6 +11,7 @@ use oxetcd_api::etcdserverpb::{
     MemberAddRequest, MemberAddResponse, MemberListRequest, MemberPromoteRequest, MemberRemoveRequest,
     MemberUpdateRequest,
 };
+use oxetcd_client::Client;
 use oxetcd_gotext::url::Url;
 
 static NEW_PEER_URLS: Flag = Flag::text("peer-urls", "", "comma-separated peer URLs of the new member");
@@ -36,15 +37,16 @@ static ADD: Command = Command {
 };
 
 static REMOVE: Command = Command {
-    usage: "<memberID>",
-    example: "  etcdctl member remove 8e9e05c52164694d",
+    usage: "<memberID or name>",
+    example: "  etcdctl member remove m3\n  etcdctl member remove 8e9e05c52164694d",
+    long: "Removes a member from the cluster. A member that has never started has no name yet, so give its ID.\n",
     run: Some(|invocation| Box::pin(remove(invocation))),
     ..Command::new("remove", "Removes a member from the cluster")
 };
 
 static UPDATE: Command = Command {
-    usage: "<memberID> [options]",
-    example: "  etcdctl member update 8e9e05c52164694d --peer-urls http://10.0.0.5:2380",
+    usage: "<memberID or name> [options]",
+    example: "  etcdctl member update m3 --peer-urls http://10.0.0.5:2380",
     flags: &[&PEER_URLS],
     run: Some(|invocation| Box::pin(update(invocation))),
     ..Command::new("update", "Changes the peer URLs of a member")
@@ -61,8 +63,8 @@ ID, status, name, peer addresses, client addresses, whether it is a learner.
 };
 
 static PROMOTE: Command = Command {
-    usage: "<memberID>",
-    example: "  etcdctl member promote 8e9e05c52164694d",
+    usage: "<memberID or name>",
+    example: "  etcdctl member promote m4",
     long: "Promotes a learner to a voting member. The learner must have caught up with the leader.\n",
     run: Some(|invocation| Box::pin(promote(invocation))),
     ..Command::new("promote", "Promotes a learner to a voting member")
@@ -112,20 +114,21 @@ fn settings_of(response: &MemberAddResponse, name: &str, peer_urls: &str) -> Str
 }
 
 async fn remove(invocation: &mut Invocation) -> Result<(), Failure> {
-    let id = member_id(invocation)?;
+    let member = member_of(invocation)?;
     let session = Session::begin(invocation)?;
-    let client = session.connect_briefly().await?;
+    let (client, id) = connect_and_find(&session, &member).await?;
     let response = client.member_remove(MemberRemoveRequest { id }).await.map_err(failed)?;
     session.show(&MemberChanged { id, action: MemberAction::Removed, response })
 }
 
 async fn update(invocation: &mut Invocation) -> Result<(), Failure> {
-    let id = member_id(invocation)?;
-    let request =
-        MemberUpdateRequest { id, peer_ur_ls: split_urls(&text(invocation.matches.bytes(&PEER_URLS))?)? };
+    let member = member_of(invocation)?;
+    let peer_urls = split_urls(&text(invocation.matches.bytes(&PEER_URLS))?)?;
     let session = Session::begin(invocation)?;
-    check_urls(&request.peer_ur_ls)?;
-    let response = session.connect_briefly().await?.member_update(request).await.map_err(failed)?;
+    check_urls(&peer_urls)?;
+    let (client, id) = connect_and_find(&session, &member).await?;
+    let request = MemberUpdateRequest { id, peer_ur_ls: peer_urls };
+    let response = client.member_update(request).await.map_err(failed)?;
     session.show(&MemberChanged { id, action: MemberAction::Updated, response })
 }
 
@@ -137,19 +140,26 @@ async fn list(invocation: &mut Invocation) -> Result<(), Failure> {
 }
 
 async fn promote(invocation: &mut Invocation) -> Result<(), Failure> {
-    let id = member_id(invocation)?;
+    let member = member_of(invocation)?;
     let session = Session::begin(invocation)?;
-    let client = session.connect_briefly().await?;
+    let (client, id) = connect_and_find(&session, &member).await?;
     let response = client.member_promote(MemberPromoteRequest { id }).await.map_err(failed)?;
     session.show(&MemberChanged { id, action: MemberAction::Promoted, response })
 }
 
-fn member_id(invocation: &Invocation) -> Result<u64, Failure> {
+/// The command's only argument, which is a member's id or name.
+fn member_of(invocation: &Invocation) -> Result<Vec<u8>, Failure> {
     expect_args(invocation, 1, "member ID is not provided")?;
-    parse_member_id(&invocation.matches.args[0]).map_err(|error| {
-        bad_args(format!("bad member ID arg ({error}), expecting ID in Hex"))
-            .with_hint(crate::remedy::MEMBER_ID)
-    })
+    Ok(invocation.matches.args[0].clone())
+}
+
+/// Returns a client and the id of `member`. The lookup and the client's calls share the command timeout.
+async fn connect_and_find(session: &Session, member: &[u8]) -> Result<(Client, u64), Failure> {
+    let deadline = session.deadline();
+    let client = session.connect().await?.with_deadline(deadline);
+    let not_an_id = |error| bad_args(format!("bad member ID arg ({error}), expecting ID in Hex"));
+    let id = member_argument::resolve(member, &client, deadline, not_an_id).await?;
+    Ok((client, id))
 }
 
 fn check_urls(urls: &[String]) -> Result<(), Failure> {

@@ -25,6 +25,7 @@ mod locked_command;
 mod ls;
 mod make_mirror;
 mod member;
+mod member_argument;
 mod move_leader;
 mod paging;
 mod put;
@@ -48,7 +49,7 @@ use crate::{
     args::{Command, Failure, Invocation},
     ctl::Session,
     exit,
-    go::number::{NumberError, parse_int, parse_uint},
+    go::number::{NumberError, parse_int},
     waiting,
 };
 use bytes::Bytes;
@@ -170,11 +171,6 @@ fn session_ttl_s(requested_s: i64) -> i64 {
 /// Parses a signed hexadecimal lease id.
 fn parse_lease_id(text: &[u8]) -> Result<i64, NumberError> {
     parse_int(text, 16)
-}
-
-/// Parses an unsigned hexadecimal member id.
-fn parse_member_id(text: &[u8]) -> Result<u64, NumberError> {
-    parse_uint(text, 16)
 }
 
 /// Parses `--consistency`: `l` is linearizable, `s` serializable.

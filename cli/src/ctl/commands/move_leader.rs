@@ -1,6 +1,6 @@
 //! `move-leader`: transfers leadership to another member.
 
-use super::{bad_args, expect_args, failed, parse_member_id};
+use super::{bad_args, expect_args, failed, member_argument};
 use crate::{
     args::{Command, Failure, Invocation},
     ctl::{MAINTENANCE, Session, discovery::Targets},
@@ -13,8 +13,8 @@ use oxetcd_api::etcdserverpb::{MoveLeaderRequest, StatusRequest};
 use oxetcd_client::Client;
 
 pub(super) static MOVE_LEADER: Command = Command {
-    usage: "<transferee-member-id>",
-    example: "  etcdctl move-leader 8e9e05c52164694d",
+    usage: "<memberID or name>",
+    example: "  etcdctl move-leader m2",
     group: Some(MAINTENANCE),
     run: Some(|invocation| Box::pin(run(invocation))),
     ..Command::new("move-leader", "Transfers leadership to another member")
@@ -22,13 +22,13 @@ pub(super) static MOVE_LEADER: Command = Command {
 
 async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     expect_args(invocation, 1, "move-leader command needs 1 argument")?;
-    let to = parse_member_id(&invocation.matches.args[0])
-        .map_err(|error| bad_args(error).with_hint(remedy::MEMBER_ID))?;
     let session = Session::begin_for(invocation, Targets::Each)?;
     let endpoints = session.connect().await?.endpoints();
     let (client, from) = find_leader(&session, &endpoints).await?;
+    let deadline = session.deadline();
+    let to = member_argument::resolve(&invocation.matches.args[0], &client, deadline, bad_args).await?;
     let request = MoveLeaderRequest { target_id: to };
-    let response = client.with_deadline(session.deadline()).move_leader(request).await.map_err(failed)?;
+    let response = client.with_deadline(deadline).move_leader(request).await.map_err(failed)?;
     session.show(&LeaderMoved { from, to, response })
 }
 

@@ -4,8 +4,10 @@ use super::{cluster, expect_none, expect_one, plain};
 use crate::{
     args::{Command, Failure, Invocation},
     go::quote::quote,
+    member_lookup,
     v2ctl::members::Members,
 };
+use tokio::time::Instant;
 
 pub(super) static MEMBER: Command = Command {
     commands: &[&LIST, &ADD, &REMOVE, &UPDATE],
@@ -22,14 +24,14 @@ static ADD: Command = Command {
     ..Command::new("add", "adds a member")
 };
 static REMOVE: Command = Command {
-    usage: "<memberID>",
-    example: "  ETCDCTL_API=2 etcdctl member remove 8e9e05c52164694d",
+    usage: "<memberID or name>",
+    example: "  ETCDCTL_API=2 etcdctl member remove m3",
     run: Some(|invocation| Box::pin(remove(invocation))),
     ..Command::new("remove", "removes a member")
 };
 static UPDATE: Command = Command {
-    usage: "<memberID> <peerURLs>",
-    example: "  ETCDCTL_API=2 etcdctl member update 8e9e05c52164694d http://10.0.0.5:2380",
+    usage: "<memberID or name> <peerURLs>",
+    example: "  ETCDCTL_API=2 etcdctl member update m3 http://10.0.0.5:2380",
     run: Some(|invocation| Box::pin(update(invocation))),
     ..Command::new("update", "changes the peer URLs of a member")
 };
@@ -84,22 +86,14 @@ async fn add(invocation: &mut Invocation) -> Result<(), Failure> {
 }
 
 async fn remove(invocation: &mut Invocation) -> Result<(), Failure> {
-    let id = expect_one(invocation, "Provide a single member ID")?;
+    let member = expect_one(invocation, "Provide a single member ID")?;
     let cluster = cluster(invocation).await?;
     let members = Members(&cluster);
     let deadline = cluster.deadline();
+    let id = id_of(member, &members, deadline).await?;
     let all = members.list(deadline).await;
     let all =
         all.map_err(|error| plain(format!("Error while verifying ID against known members: {error}")))?;
-    if let Some(member) = all.iter().find(|member| member.name == id) {
-        errln!(
-            "Found a member named {}; if this is correct, please use its ID, eg:\n\tetcdctl member remove {}\n\
-             For more details, read the documentation at \
-             https://github.com/etcd-io/etcd/blob/main/Documentation/runtime-configuration.md#remove-a-member\n",
-            member.name,
-            member.id
-        );
-    }
     if !all.iter().any(|member| member.id == id) {
         return Err(plain(format!("Couldn't find a member in the cluster with an ID of {id}.")));
     }
@@ -115,11 +109,19 @@ async fn update(invocation: &mut Invocation) -> Result<(), Failure> {
             "Provide an ID and a list of comma separated peerURL (0xabcd http://example.com,http://example1.com)",
         ));
     }
-    let id = invocation.matches.arg(0);
     let urls = invocation.matches.arg(1);
     let cluster = cluster(invocation).await?;
     let urls: Vec<&str> = urls.split(',').collect();
-    Members(&cluster).update(&id, &urls, cluster.deadline()).await.map_err(plain)?;
+    let members = Members(&cluster);
+    let deadline = cluster.deadline();
+    let id = id_of(invocation.matches.arg(0), &members, deadline).await?;
+    members.update(&id, &urls, deadline).await.map_err(plain)?;
     invocation.out.line(format_args!("Updated member with ID {id} in cluster"));
     Ok(())
+}
+
+/// Returns the id of the member with this id or name. An argument that matches no member is returned unchanged.
+async fn id_of(argument: String, members: &Members<'_>, deadline: Instant) -> Result<String, Failure> {
+    let found = member_lookup::find(argument.as_bytes(), members, deadline).await?;
+    Ok(found.map_or(argument, |id| format!("{id:x}")))
 }
