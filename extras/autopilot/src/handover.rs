@@ -9,6 +9,8 @@ use std::{cmp::Reverse, time::Duration};
 
 /// How long a voter must have been healthy to take over by priority.
 const STABLE_FOR_PRIORITY: Duration = Duration::from_secs(10);
+/// The same for a voter that relieves an arbiter: two healthy rounds in a row.
+const STABLE_FOR_ARBITER: Duration = Duration::from_secs(1);
 
 /// A healthy voter with autopilot.
 pub(crate) struct Candidate<'a> {
@@ -27,9 +29,20 @@ pub(crate) fn choose(leader: &Running, candidates: &[Candidate<'_>]) -> Option<(
         |voter: &Running| voter.priority > leader.priority && !voter.is_demoted && !would_be_deposed(voter);
     let next = candidates
         .iter()
-        .filter(|voter| voter.healthy_for >= STABLE_FOR_PRIORITY && is_preferred(voter.state))
+        .filter(|voter| {
+            voter.healthy_for >= required_health(leader, voter.state) && is_preferred(voter.state)
+        })
         .max_by_key(|voter| (voter.state.priority, Reverse(voter.state.sync_ms)))?;
     Some((next.id, Handover::Priority { own: leader.priority, other: next.state.priority }))
+}
+
+/// How long `voter` must have been healthy to take over from `leader`.
+///
+/// A negative priority marks an *arbiter*, a member that should lead only while no other can. Every call is slow
+/// while it leads, so it waits only briefly. That cannot cause flapping: the successor is no arbiter, so it waits
+/// the full time, and no transfer by priority leads back to the arbiter.
+fn required_health(leader: &Running, voter: &Running) -> Duration {
+    if leader.priority < 0 && voter.priority >= 0 { STABLE_FOR_ARBITER } else { STABLE_FOR_PRIORITY }
 }
 
 /// Whether the rule for slow disks would move the leadership from `leader` to `voter`, if the network between

@@ -8,21 +8,30 @@ use std::time::Duration;
 /// To whom member 1 transfers its leadership within a minute, given each member's priority, sync latency and connected
 /// peers.
 fn successor(members: [(i64, u64, &[u64]); 3]) -> Option<u64> {
+    first_transfer(members, |_| true).map(|(to, _)| to)
+}
+
+/// As [`successor`], but also returns the second of the transfer. The followers keep up only in the seconds for which
+/// `keep_up` holds.
+fn first_transfer(members: [(i64, u64, &[u64]); 3], keep_up: fn(u64) -> bool) -> Option<(u64, u64)> {
     let listed = |id| Listed { id, peer_urls: vec![format!("http://m{id}")], ..Listed::default() };
     let answer = |(id, (priority, sync_ms, connected)): (u64, (i64, u64, &[u64]))| {
         let members = (1..=3).map(listed).collect();
         let sync_ms = Some(sync_ms);
         let connected = connected.to_vec();
-        let running = Some(Running { members, priority, sync_ms, connected, ..Running::default() });
+        let running =
+            Some(Running { members, priority, sync_ms, connected, applied: 1, ..Running::default() });
         Answer { url: format!("http://m{id}"), report: Report { id, running, ..Report::default() } }
     };
     let answers: Vec<Answer> = (1..).zip(members).map(answer).collect();
-    let progress = (1..=3).map(|id| (id, Progress { matched: 0, is_connected: true })).collect();
     let own = answers[0].report.running.as_ref()?;
     let mut reconciler = Reconciler::new(Limits { max_learners: 1, remove_after: None, founders: 3 });
-    (0..60).map(Duration::from_secs).find_map(|now| {
+    (0..60).find_map(|second| {
+        let now = Duration::from_secs(second);
+        let matched = u64::from(keep_up(second));
+        let progress = (1..=3).map(|id| (id, Progress { matched, is_connected: true })).collect();
         match reconciler.decide(&Round { now, id: 1, own, progress: &progress, answers: &answers }) {
-            Ok(Some(Action::Transfer(to, _))) => Some(to),
+            Ok(Some(Action::Transfer(to, _))) => Some((to, second)),
             _ => None,
         }
     })
@@ -32,6 +41,17 @@ fn successor(members: [(i64, u64, &[u64]); 3]) -> Option<u64> {
 fn a_successor_reaches_every_member_that_the_leader_reaches() {
     assert_eq!(successor([(0, 5, &[2, 3]), (1, 5, &[1, 3]), (0, 5, &[1, 2])]), Some(2));
     assert_eq!(successor([(0, 5, &[2, 3]), (1, 5, &[1]), (0, 5, &[1])]), None);
+}
+
+#[test]
+fn an_arbiter_transfers_the_leadership_once_a_server_has_kept_up_for_two_rounds() {
+    let members = |leader, follower| [(leader, 5, &[2][..]), (follower, 5, &[1]), (-9, 5, &[])];
+    assert_eq!(first_transfer(members(-1, 0), |second| second >= 20), Some((2, 21)));
+    assert_eq!(first_transfer(members(-1, 0), |second| second % 2 == 0), None);
+    // Every other transfer waits ten seconds, and none leads to an arbiter from a server.
+    assert_eq!(first_transfer(members(0, 1), |second| second >= 20), Some((2, 30)));
+    assert_eq!(first_transfer(members(-2, -1), |second| second >= 20), Some((2, 30)));
+    assert_eq!(first_transfer(members(0, -1), |_| true), None);
 }
 
 /// The round in which a leader transfers its leadership, given the latency of its syncs and of a follower's in each round.

@@ -142,7 +142,7 @@ impl World {
         let spread_ms = random.pick(&[1, 3000, 10_000]).unwrap();
         let token = random.pick(&[DEFAULT_TOKEN, "ours"]).unwrap();
         let host = |at: usize| Host {
-            priority: if has_priorities { random.below(3) as i64 } else { 0 },
+            priority: if has_priorities { random.below(3) as i64 - 1 } else { 0 },
             ..Host::new(at, token, random.below(spread_ms * if at < founders { 1 } else { 4 }))
         };
         let hosts: Vec<Host> = (0..size).map(host).collect();

@@ -2,7 +2,7 @@
 
 use crate::harness::{
     ask,
-    autopilot::OWN_TOKEN,
+    autopilot::{OWN_TOKEN, until},
     cluster::{Cluster, program, require_ours},
     failpoints::Failpoints,
     network::Index,
@@ -43,6 +43,45 @@ async fn leader_with_slow_disk_steps_down_despite_priority() {
     // The highest priority has the slow disk, so the second highest is chosen.
     assert_eq!(cluster.lead_until(0, "priority").await, ids[&1]);
     http(&failpoints, "DELETE", "/walBeforeSync", "");
+    cluster.verify(load).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
+async fn an_arbiter_leads_only_until_a_server_has_caught_up() {
+    const ARBITER: Index = 2;
+    if !require_ours() {
+        return;
+    }
+    let mut cluster = Cluster::planned_on_autopilot(3, &[]).await;
+    cluster.set_timers(timers::REAL);
+    let arbiter = cluster.member(ARBITER);
+    arbiter.flags.push("--leader-priority=-1".to_owned());
+    arbiter.env.push(("GOFAIL_FAILPOINTS", r#"walBeforeSync=sleep("30ms")"#.to_owned()));
+    cluster.launch_stopped();
+    let ids = cluster.whole().await;
+    cluster.move_leader(0).await;
+    let mut load = cluster.paced_load(Duration::from_millis(50));
+
+    // Server 1 misses writes, so after the loss of server 0 only the arbiter can win the election.
+    cluster.kill(1);
+    load.more(50).await;
+    until(async || {
+        ask::put(&cluster.member(0).url(), "missed", "kept").await.map_err(|error| error.to_string())
+    })
+    .await;
+    cluster.kill(0);
+    let earlier = cluster.member(ARBITER).actions().len();
+    cluster.restart(1).await;
+
+    let transfer = ("priority".to_owned(), ids[&1]);
+    until(async || {
+        let actions = cluster.member(ARBITER).actions();
+        if actions[earlier..].contains(&transfer) { Ok(()) } else { Err(format!("{actions:?}")) }
+    })
+    .await;
+    load.more(50).await;
+    cluster.restart(0).await;
     cluster.verify(load).await;
 }
 
