@@ -18,13 +18,15 @@ use std::{
 };
 use tempfile::TempDir;
 
-const PARTS: [&str; 21] = [
+const PARTS: [&str; 23] = [
     "links",
     "paths",
     "tutorial",
     "single",
     "proxies",
     "autopilot",
+    "arbiter",
+    "sites",
     "security",
     "recovery",
     "enabling-tls",
