@@ -17,9 +17,23 @@ pub(super) fn parse<'a>(
         }
         error => ConfigError::Flag(error),
     };
-    while let Some(Given { flag, value, .. }) =
-        next_flag(&mut arguments, find, redacted_argument).map_err(malformed)?
-    {
+    // Turning off an extra that this build lacks asks for nothing.
+    let is_needless = |argument: &str| {
+        let name = argument.strip_prefix('-').and_then(|rest| rest.trim_prefix('-').strip_suffix("=false"));
+        name.is_some_and(|name| table.missing_feature(name).is_some())
+    };
+    loop {
+        if let [first, rest @ ..] = arguments
+            && is_needless(first)
+        {
+            arguments = rest;
+            continue;
+        }
+        let Some(Given { flag, value, .. }) =
+            next_flag(&mut arguments, find, redacted_argument).map_err(malformed)?
+        else {
+            return Ok(arguments);
+        };
         let value = String::from_utf8_lossy(value);
         let Err(error) = settings.set(flag, &value) else { continue };
         // If the value was forgotten, this is the next flag.
@@ -29,5 +43,4 @@ pub(super) fn parse<'a>(
             false => ConfigError::InvalidValue { flag, value, source: error.into() },
         });
     }
-    Ok(arguments)
 }

@@ -64,7 +64,7 @@ fn check_unused(
             return Err(ConfigError::ShadowedVariable(key.clone()));
         }
         let name = key.trim_prefix(PREFIX).replace('_', "-");
-        if !value.is_empty()
+        if !matches!(value.as_str(), "" | "false")
             && let Some(feature) = on_command_line.table.missing_feature(&name)
         {
             return Err(ConfigError::NotBuilt { setting: key.clone(), feature });

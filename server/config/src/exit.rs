@@ -14,6 +14,7 @@ use std::{
 impl ConfigError {
     /// What `etcd` prints for `--help`, `--version` and a malformed command line; `None` for errors that it
     /// logs.
+    #[doc(hidden)]
     pub fn usage_exit(&self, table: Table) -> Option<Exit> {
         match self {
             ConfigError::Help => {

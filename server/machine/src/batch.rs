@@ -68,7 +68,7 @@ impl LeaseBinding for Bindings<'_> {
     }
 
     fn attach(&mut self, id: LeaseId, key: &[u8]) {
-        // The store has checked that the lease exists.
+        // With `ignore_lease`, a key of restored data can keep naming a lease that is gone. It then stays unattached, as in etcd.
         let _ = self.0.lock().attach(id, key);
     }
 

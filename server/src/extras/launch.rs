@@ -21,7 +21,7 @@ pub(super) const ARCHIVE_TAIL: &str = "archive.tail";
 pub(crate) struct Extras {
     settings: ExtrasConfig,
     #[cfg(feature = "archive")]
-    archive: (Option<PreparedArchive>, ArchiveMetrics),
+    archive: ArchiveMetrics,
     #[cfg(feature = "autopilot")]
     autopilot: AutopilotMetrics,
 }
@@ -33,14 +33,13 @@ impl Extras {
         if settings.datastore.endpoint.is_some() {
             oxetcd_postgres_member::check_no_raft_data(node.config())?;
         }
+        #[cfg(feature = "archive")]
+        settings.archive.as_ref().map(PreparedArchive::new).transpose()?;
         let registrar = node.metrics().registrar();
         Ok(Extras {
             settings: settings.clone(),
             #[cfg(feature = "archive")]
-            archive: (
-                settings.archive.as_ref().map(PreparedArchive::new).transpose()?,
-                ArchiveMetrics::new(&registrar),
-            ),
+            archive: ArchiveMetrics::new(&registrar),
             #[cfg(feature = "autopilot")]
             autopilot: AutopilotMetrics::new(&registrar),
         })
@@ -110,7 +109,10 @@ impl Extras {
     }
 
     /// Creates the extras of the running member. It calls them in this order.
-    pub(crate) fn plug_in(self, config: &Config, host: &Host) -> Vec<Arc<dyn Extra>> {
+    pub(crate) fn plug_in(self, config: &Config, host: &Host) -> Result<Vec<Arc<dyn Extra>>, FatalError> {
+        // The recipients are read again, because they may have changed while the member waited for its cluster.
+        #[cfg(feature = "archive")]
+        let archive = self.settings.archive.as_ref().map(PreparedArchive::new).transpose()?;
         if config.delegated.backups.is_none() {
             let _ = fs::remove_file(config.member.dir().snap().join(ARCHIVE_TAIL));
         }
@@ -124,14 +126,14 @@ impl Extras {
         #[cfg(feature = "timeline")]
         extras.push(Arc::new(oxetcd_timeline::Timeline::new(host)));
         #[cfg(feature = "archive")]
-        if let (Some(archive), metrics) = self.archive {
-            extras.push(Arc::new(MemberArchive::new(archive, config, metrics, host)));
+        if let Some(archive) = archive {
+            extras.push(Arc::new(MemberArchive::new(archive, config, self.archive, host)));
         }
         #[cfg(feature = "console")]
         if self.settings.console {
             extras.push(Arc::new(oxetcd_console::Console::new(config, host)));
         }
-        extras
+        Ok(extras)
     }
 
     /// Runs when the member has published its URLs, or has learned of its removal.

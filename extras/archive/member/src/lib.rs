@@ -46,8 +46,9 @@ impl MemberArchive {
         }
         options.is_forced = config.member.force_new_cluster;
         let archiver = Arc::new(Archiver::new(store, options));
-        let tail_file = config.delegated.log.is_none().then(|| config.member.dir().snap().join(TAIL_FILE));
-        archiver.load(&config.member.dir().snap().join(TAIL_FILE), &host.machine());
+        let tail_file = config.member.dir().snap().join(TAIL_FILE);
+        archiver.load(&tail_file, &host.machine());
+        let tail_file = config.delegated.log.is_none().then_some(tail_file);
         let sampled = Mutex::new(Arc::downgrade(&archiver));
         metrics.enabled.set(1);
         host.node().metrics().on_scrape(move |_| {

@@ -19,6 +19,10 @@ pub(crate) enum AutopilotError {
 
 impl From<AutopilotError> for FatalError {
     fn from(error: AutopilotError) -> Self {
-        FatalError::Extra(error.into())
+        match error {
+            // The server explains a failure of the files by their file system.
+            AutopilotError::File { .. } => FatalError::System(io::Error::other(error)),
+            _ => FatalError::Extra(error.into()),
+        }
     }
 }

@@ -45,8 +45,10 @@ fn the_flags_variables_and_keys_of_a_missing_extra_are_refused_by_name() {
         let expected = format!("{setting} needs a build with the cargo feature \"mail\"");
         assert!(error.to_string().ends_with(&expected), "{error}");
     }
-    // These ask for nothing. Kubernetes sets variables like the second for a service named `etcd-mail-to`.
+    // These ask for nothing. Kubernetes sets variables such as the last one for a service named `etcd-mail-to`.
     with_variable("ETCD_MAIL_TO", "").unwrap();
+    with_variable("ETCD_MAIL_TO", "false").unwrap();
+    assert_eq!(Config::parse_flags_with::<Colour>(["--mail-to=false", "--colour=blue"]).unwrap().1.0, "blue");
     with_variable("ETCD_MAIL_TO_SERVICE_HOST", "10.0.0.1").unwrap();
     Config::validate_file::<Colour>(b"mail-to: ''").unwrap();
 }

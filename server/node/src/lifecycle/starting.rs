@@ -223,8 +223,11 @@ impl OpenedNode {
     /// votes, so clients are best served on another one. `plug_in` creates its extras.
     ///
     /// # Errors
-    /// When the token settings are unusable, or a thread cannot be started.
-    pub fn run(self, plug_in: impl FnOnce(&Host) -> Vec<Arc<dyn Extra>>) -> Result<RunningNode, FatalError> {
+    /// When the token settings are unusable, `plug_in` fails, or a thread cannot be started.
+    pub fn run(
+        self,
+        plug_in: impl FnOnce(&Host) -> Result<Vec<Arc<dyn Extra>>, FatalError>,
+    ) -> Result<RunningNode, FatalError> {
         let PreparedNode { config, tls, metrics, .. } = self.prepared;
         let plug_in: PlugIn<'_> = Box::new(|member| plug_in(&Host { node: Node(member.clone()) }));
         match self.data {

@@ -73,7 +73,8 @@ pub fn lease_config(config: &Config) -> LeaseConfig {
 type MakePeerHost = Box<dyn FnOnce(PeerLink) -> Arc<dyn PeerHost> + Send>;
 
 /// Creates the extras of a member.
-pub(crate) type PlugIn<'a> = Box<dyn FnOnce(&Arc<Components>) -> Vec<Arc<dyn Extra>> + 'a>;
+pub(crate) type PlugIn<'a> =
+    Box<dyn FnOnce(&Arc<Components>) -> Result<Vec<Arc<dyn Extra>>, FatalError> + 'a>;
 
 /// A log and the state that it has loaded.
 struct Parts {
@@ -154,6 +155,7 @@ fn start<L: FnOnce() + Send + 'static>(
     member.hub = Arc::downgrade(&hub);
     let member = Arc::new(member);
     let Components { database, log, admission, sink, tasks, metrics, .. } = &*member;
+    let extras: Arc<[_]> = plug_in(&member).inspect_err(|_| tasks.shutdown().stop())?.into();
     let (commits, commit) = CommitLoop::start(database.clone(), log.clone(), sink.clone(), tasks, config)?;
     let (compactions, compact) =
         CompactLoop::start(database, member.integrity.clone(), tasks, metrics.clone(), config, index_cache)?;
@@ -164,7 +166,6 @@ fn start<L: FnOnce() + Send + 'static>(
     sample(metrics, database, log, admission, &hub);
     // The stored limits are in force before the first request.
     member.sharing.refresh();
-    let extras: Arc<[_]> = plug_in(&member).into();
     let apply = ApplyLoop {
         database: database.clone(),
         log: log.clone(),

@@ -250,7 +250,7 @@ async fn with_member_and_flags(
     let parts = parts(&config, buffer, log.clone())?;
     let (running, stopped) = std::sync::mpsc::channel::<()>();
     let Started { member, threads, watching: _watching, .. } =
-        start(&config, parts, Box::new(|_| Vec::new()), |_| ("log", move || _ = stopped.recv()))?;
+        start(&config, parts, Box::new(|_| Ok(Vec::new())), |_| ("log", move || _ = stopped.recv()))?;
     let sink = member.sink.clone();
     log.sink.get_or_init(|| Arc::downgrade(&sink));
     sink.report(Event::Term(TERM));
