@@ -21,6 +21,7 @@ mod waiting;
 
 pub use error::Error;
 pub use member::Member;
+pub use oxetcd_machine::MemberId;
 pub use oxetcd_node::{DataError, FatalError, MembershipError, SettingError};
 pub use sockets::Addresses;
 #[cfg(feature = "testing")]

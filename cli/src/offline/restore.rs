@@ -245,7 +245,7 @@ fn members(initial: &str, name: &str, advertised: &str, token: &str) -> Result<(
     })?;
     let member = |(name, urls): (String, Vec<Url>)| {
         let peer_urls: Vec<String> = urls.iter().map(Url::to_string).collect();
-        Member { id: member_id(&peer_urls, token), name, peer_urls, ..Member::default() }
+        Member { id: member_id(&peer_urls, token).get(), name, peer_urls, ..Member::default() }
     };
     let members: Vec<Member> = initial_members.into_iter().map(member).collect();
     let me = members

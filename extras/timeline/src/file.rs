@@ -5,6 +5,7 @@
 //! records of another format, member or cluster are ignored as well.
 
 use super::samples::{Sample, Samples};
+use oxetcd_machine::{ClusterId, MemberId};
 use std::{
     fs::File,
     io::{self, Read},
@@ -30,13 +31,18 @@ pub(super) struct TimelineFile {
 
 impl TimelineFile {
     /// Opens or creates the file beside `snap_dir`, and reads its samples.
-    pub(super) fn open(snap_dir: &Path, cluster_id: u64, member_id: u64) -> io::Result<(Self, Samples)> {
+    pub(super) fn open(
+        snap_dir: &Path,
+        cluster_id: ClusterId,
+        member_id: MemberId,
+    ) -> io::Result<(Self, Samples)> {
         let path = snap_dir.with_file_name("timeline");
         let mut file =
             File::options().read(true).write(true).create(true).truncate(false).mode(0o600).open(path)?;
         let mut bytes = Vec::new();
         file.read_to_end(&mut bytes)?;
-        let seed = crc32c::crc32c(&[FORMAT, cluster_id, member_id].map(u64::to_le_bytes).concat());
+        let seed =
+            crc32c::crc32c(&[FORMAT, cluster_id.get(), member_id.get()].map(u64::to_le_bytes).concat());
         let mut opened = TimelineFile { file, seed, records: 0, saved: None };
         let mut samples = Samples::default();
         // A save overwrites the file from the first invalid record on.
@@ -107,9 +113,10 @@ mod tests {
         let snap_dir = dir.path().join("snap");
         let path = dir.path().join("timeline");
         let read = |member_id| {
-            TimelineFile::open(&snap_dir, 1, member_id).map(|(_, samples)| samples.iter().collect::<Vec<_>>())
+            TimelineFile::open(&snap_dir, ClusterId::new(1), member_id)
+                .map(|(_, samples)| samples.iter().collect::<Vec<_>>())
         };
-        let (mut file, mut samples) = TimelineFile::open(&snap_dir, 1, 2)?;
+        let (mut file, mut samples) = TimelineFile::open(&snap_dir, ClusterId::new(1), MemberId::new(2))?;
         for tick in 0..600 {
             samples.add(Sample {
                 revision: tick / 3,
@@ -118,14 +125,14 @@ mod tests {
             });
             file.save(&samples, tick == 599)?;
         }
-        assert_eq!(read(2)?, samples.iter().collect::<Vec<_>>());
-        assert_eq!(read(3)?, []);
+        assert_eq!(read(MemberId::new(2))?, samples.iter().collect::<Vec<_>>());
+        assert_eq!(read(MemberId::new(3))?, []);
 
         samples.compact(198);
         file.save(&samples, true)?;
         assert_eq!(path.metadata()?.len(), 3 * RECORD_BYTES as u64);
         file.file.write_all_at(b"torn", RECORD_BYTES as u64 + 4)?;
-        assert_eq!(read(2)?, samples.iter().take(1).collect::<Vec<_>>());
+        assert_eq!(read(MemberId::new(2))?, samples.iter().take(1).collect::<Vec<_>>());
         Ok(())
     }
 }

@@ -102,7 +102,7 @@ impl Timeline {
         loop {
             timer.tick().await;
             // A barrier would fail, and count as a failed read.
-            if self.host.node().progress().leader == 0 {
+            if self.host.node().progress().leader.is_none() {
                 continue;
             }
             let asked_ms = now_ms();

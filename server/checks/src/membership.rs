@@ -1,14 +1,14 @@
 //! Compares the settings with the stored member list, which overrides them once a member has data.
 
 use oxetcd_config::{Config, Url};
-use oxetcd_datadir::Member;
+use oxetcd_machine::{Member, MemberId};
 use std::collections::BTreeSet;
 
 /// The default of `--initial-advertise-peer-urls`. A restart without that flag asks for no URL.
 const DEFAULT_PEER_URL: &str = "http://localhost:2380";
 
 /// The contradictions between the settings of member `id` and its stored list of `members`.
-pub fn warnings(config: &Config, id: u64, members: &[Member]) -> Vec<String> {
+pub fn warnings(config: &Config, id: MemberId, members: &[Member]) -> Vec<String> {
     // A member that is joining is not in its own list yet.
     let Some(record) = members.iter().find(|member| member.id == id) else { return Vec::new() };
     let alone = if members.len() == 1 { unexpectedly_alone(config) } else { None };

@@ -24,7 +24,7 @@ use oxetcd_consensus::{
 };
 use oxetcd_fs::DataDir;
 use oxetcd_machine::{
-    Member, V2Change, V2Records,
+    Member, MemberId, V2Change, V2Records,
     meta::{self, Applied, Notes},
     v2_change, v2_request,
 };
@@ -85,11 +85,11 @@ impl Backup {
         let disk: Arc<dyn Disk> = Arc::new(OsDisk);
         let snapshot = export.raft_snapshot()?;
         SnapStore::new(disk, snap_dir).save(&snapshot)?;
-        let metadata = Metadata { node_id: Some(id), cluster_id: Some(cluster_id(&[id])) };
+        let metadata = Metadata { node_id: Some(id.get()), cluster_id: Some(cluster_id(&[id]).get()) };
         let mut wal = new.create_wal(&metadata.encode_to_vec())?;
         let entries = source.entries(self.with_v3);
         let term = source.replay.hard_state.term().max(source.applied.term);
-        let state = |commit| HardState { term: Some(term), vote: Some(id), commit: Some(commit) };
+        let state = |commit| HardState { term: Some(term), vote: Some(id.get()), commit: Some(commit) };
         wal.append(&[], Some(&state(source.applied.index)), true)?;
         wal.save_snapshot(&snapshot_record(&snapshot))?;
         wal.append(&entries, Some(&state(source.committed)), true)?;
@@ -152,7 +152,7 @@ impl Source {
     }
 
     /// Builds the tables listed in [`OWN`].
-    fn own_tables(&mut self, id: u64, with_v3: bool) -> Result<Buffer, DatadirError> {
+    fn own_tables(&mut self, id: MemberId, with_v3: bool) -> Result<Buffer, DatadirError> {
         let mut batch = Batch::new();
         let mut copy = |key: &[u8], value: &[u8]| {
             if with_v3 || !COMPACTIONS.contains(&key) {
@@ -161,7 +161,7 @@ impl Source {
             ControlFlow::Continue(())
         };
         self.engine.scan(Table::Meta, &[], None, &mut copy)?;
-        let voters = ConfState { voters: vec![id], ..ConfState::default() };
+        let voters = ConfState { voters: vec![id.get()], ..ConfState::default() };
         let conf_state = Some(encode_state(&voters));
         Notes { applied: self.applied, conf_state, storage_version: None }.put_into(&mut batch);
         let member = Member {

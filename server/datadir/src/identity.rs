@@ -1,20 +1,21 @@
 //! Member and cluster ids, computed exactly as etcd does.
 
+use oxetcd_machine::{ClusterId, MemberId};
 use sha1::{Digest, Sha1};
 
 /// Id of an initial member: a hash of its sorted peer URLs and the cluster token. The name is not included.
-pub fn member_id(peer_urls: &[String], token: &str) -> u64 {
+pub fn member_id(peer_urls: &[String], token: &str) -> MemberId {
     let mut urls: Vec<&str> = peer_urls.iter().map(String::as_str).collect();
     urls.sort_unstable();
-    first_word(urls.into_iter().chain([token]).map(str::as_bytes))
+    MemberId::new(first_word(urls.into_iter().chain([token]).map(str::as_bytes)))
 }
 
 /// Id of a cluster: a hash of the ids of its initial members.
-pub fn cluster_id(member_ids: &[u64]) -> u64 {
+pub fn cluster_id(member_ids: &[MemberId]) -> ClusterId {
     let mut ids = member_ids.to_vec();
     ids.sort_unstable();
-    let words: Vec<[u8; 8]> = ids.into_iter().map(u64::to_be_bytes).collect();
-    first_word(words.iter().map(|word| &word[..]))
+    let words: Vec<[u8; 8]> = ids.into_iter().map(|id| id.get().to_be_bytes()).collect();
+    ClusterId::new(first_word(words.iter().map(|word| &word[..])))
 }
 
 fn first_word<'a>(parts: impl Iterator<Item = &'a [u8]>) -> u64 {

@@ -9,7 +9,7 @@ use oxetcd_consensus::{
     node::bootstrap,
     raftpb::{HardState, Snapshot, SnapshotMetadata},
 };
-use oxetcd_machine::{Member, MemberChange, Members, meta::Applied};
+use oxetcd_machine::{Member, MemberChange, MemberId, Members, meta::Applied};
 use oxetcd_storage::{Buffer, Memory};
 use oxetcd_v2::Tree;
 use prost::Message;
@@ -18,7 +18,7 @@ use std::sync::Arc;
 /// The initial members of a cluster, as log entries.
 pub(crate) struct InitialCluster {
     members: Vec<Member>,
-    me: u64,
+    me: MemberId,
     /// The applied position of the data: the last of the members' entries.
     pub(crate) applied: Applied,
     /// The voters as JSON.
@@ -27,7 +27,7 @@ pub(crate) struct InitialCluster {
 
 impl InitialCluster {
     /// A cluster of `members`; `me` is the id of the local one.
-    pub(crate) fn new(mut members: Vec<Member>, me: u64) -> Self {
+    pub(crate) fn new(mut members: Vec<Member>, me: MemberId) -> Self {
         members.sort_by_key(|member| member.id);
         let applied = Applied { index: members.len() as u64, term: 1 };
         let conf_state = encode_state(&bootstrap(&peers(&members)).conf_state);
@@ -40,10 +40,10 @@ impl InitialCluster {
     /// # Errors
     /// When a WAL exists, or a file cannot be written.
     pub(crate) fn write(&self, new: &mut NewDir, tree: &Tree) -> Result<(), DatadirError> {
-        let ids: Vec<u64> = self.members.iter().map(|member| member.id).collect();
-        let metadata = Metadata { node_id: Some(self.me), cluster_id: Some(cluster_id(&ids)) };
+        let ids: Vec<MemberId> = self.members.iter().map(|member| member.id).collect();
+        let metadata = Metadata { node_id: Some(self.me.get()), cluster_id: Some(cluster_id(&ids).get()) };
         let first = bootstrap(&peers(&self.members));
-        let hard_state = HardState { vote: ids.first().copied(), ..first.hard_state };
+        let hard_state = HardState { vote: ids.first().map(|id| id.get()), ..first.hard_state };
         let mut wal = new.create_wal(&metadata.encode_to_vec())?;
         wal.append(&first.entries, Some(&hard_state), true)?;
         let snapshot = Snapshot {
@@ -82,7 +82,7 @@ impl InitialCluster {
 }
 
 fn peers(members: &[Member]) -> Vec<(u64, bytes::Bytes)> {
-    members.iter().map(|member| (member.id, json(member).into())).collect()
+    members.iter().map(|member| (member.id.get(), json(member).into())).collect()
 }
 
 pub(crate) fn json(member: &Member) -> Vec<u8> {

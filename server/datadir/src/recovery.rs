@@ -187,6 +187,8 @@ fn keys_of_op(op: &RequestOp, keys: &mut Vec<Vec<u8>>) {
 mod tests {
     use super::*;
     use oxetcd_api::etcdserverpb::PutRequest;
+    use oxetcd_machine::ClusterId;
+    use oxetcd_machine::MemberId;
 
     fn put(index: u64, term: u64) -> Entry {
         let put = PutRequest { key: format!("k{index}").into(), ..PutRequest::default() };
@@ -203,14 +205,14 @@ mod tests {
     fn survivor(id: u64, entries: std::ops::RangeInclusive<u64>, term: u64, committed: u64) -> Survivor {
         Survivor {
             data_dir: format!("/m{id}").into(),
-            member_id: id,
-            cluster_id: 7,
+            member_id: MemberId::new(id),
+            cluster_id: ClusterId::new(7),
             term,
             committed,
             snapshot_index: entries.start() - 1,
             snapshot_term: 1,
             entries: entries.map(|index| put(index, term)).collect(),
-            voters: vec![1, 2, 3],
+            voters: [1, 2, 3].map(MemberId::new).to_vec(),
             written: None,
         }
     }
@@ -264,9 +266,12 @@ mod tests {
 
     #[test]
     fn members_of_two_clusters_are_refused() {
-        let other = Survivor { cluster_id: 8, ..survivor(2, 1..=2, 1, 2) };
+        let other = Survivor { cluster_id: ClusterId::new(8), ..survivor(2, 1..=2, 1, 2) };
         let refused = Recovery::assess(&[survivor(1, 1..=2, 1, 2), other], &[0, 0]);
-        assert!(matches!(refused, Err(DatadirError::DifferentClusters { cluster_ids: [7, 8], .. })));
+        assert!(matches!(
+            refused,
+            Err(DatadirError::DifferentClusters { cluster_ids, .. }) if cluster_ids == [7, 8].map(ClusterId::new)
+        ));
         assert!(Recovery::assess(&[], &[]).is_err());
     }
 }

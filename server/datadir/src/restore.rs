@@ -16,7 +16,7 @@ use crate::{
 };
 use oxetcd_fs::DataDir;
 use oxetcd_machine::{
-    Member, V2Records,
+    MemberId, V2Records,
     meta::{CHECKPOINT_TERM, Notes},
 };
 use oxetcd_storage::{Batch, Buffer, Durability, Engine, Memory, Table};
@@ -29,6 +29,27 @@ use std::{
 
 /// Key of the raft configuration.
 const CONF_STATE: &[u8] = b"confState";
+
+/// A member of the cluster that a [`Restore`] creates.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Member {
+    /// Its id.
+    pub id: u64,
+    /// Its peer URLs.
+    pub peer_urls: Vec<String>,
+    /// Whether it is a non-voting learner.
+    pub is_learner: bool,
+    /// Its name.
+    pub name: String,
+    /// Its client URLs.
+    pub client_urls: Vec<String>,
+}
+
+impl From<Member> for oxetcd_machine::Member {
+    fn from(Member { id, peer_urls, is_learner, name, client_urls }: Member) -> Self {
+        Self { id: MemberId::new(id), peer_urls, is_learner, name, client_urls }
+    }
+}
 
 /// Source, target and options of a restore.
 #[derive(Clone, Debug)]
@@ -104,7 +125,8 @@ impl Restore {
         progress: &mut Progress<'_>,
     ) -> Result<(), DatadirError> {
         let snap_dir = &new.snap_dir();
-        let cluster = InitialCluster::new(self.members.clone(), self.me);
+        let members = self.members.iter().cloned().map(Into::into).collect();
+        let cluster = InitialCluster::new(members, MemberId::new(self.me));
         let damaged = DatadirError::in_database(&self.snapshot);
         let mut altered = Altered::new(reader).map_err(damaged)?;
         replace_members(&mut altered, &cluster).map_err(damaged)?;

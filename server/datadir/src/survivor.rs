@@ -8,6 +8,7 @@ use oxetcd_consensus::{
     raftpb::{ConfChange, ConfChangeType, Entry, EntryType},
 };
 use oxetcd_fs::DataDir;
+use oxetcd_machine::{ClusterId, MemberId};
 use prost::Message;
 use std::{
     io,
@@ -22,9 +23,9 @@ pub struct Survivor {
     /// Its data directory.
     pub data_dir: PathBuf,
     /// Its id.
-    pub member_id: u64,
+    pub member_id: MemberId,
     /// Its cluster id.
-    pub cluster_id: u64,
+    pub cluster_id: ClusterId,
     /// Its last term.
     pub term: u64,
     /// Its commit index.
@@ -36,7 +37,7 @@ pub struct Survivor {
     /// Term of that record.
     pub snapshot_term: u64,
     /// The voters according to that record and the later entries; empty if the record has no configuration.
-    pub voters: Vec<u64>,
+    pub voters: Vec<MemberId>,
     /// When the log was last written.
     pub written: Option<SystemTime>,
 }
@@ -58,8 +59,8 @@ impl Survivor {
         let voters = voters_after(&conf_state.voters, &replay.entries);
         Ok(Survivor {
             data_dir: data_dir.to_owned(),
-            member_id: metadata.node_id(),
-            cluster_id: metadata.cluster_id(),
+            member_id: MemberId::new(metadata.node_id()),
+            cluster_id: ClusterId::new(metadata.cluster_id()),
             term: replay.hard_state.term(),
             committed: replay.hard_state.commit().max(replay.start.index()),
             snapshot_index: replay.start.index(),
@@ -99,11 +100,11 @@ fn written(dir: &Path) -> io::Result<Option<SystemTime>> {
 }
 
 /// The voters after the changes among `entries`.
-fn voters_after(voters: &[u64], entries: &[Entry]) -> Vec<u64> {
-    let mut voters = voters.to_vec();
+fn voters_after(voters: &[u64], entries: &[Entry]) -> Vec<MemberId> {
+    let mut voters: Vec<MemberId> = voters.iter().copied().map(MemberId::new).collect();
     for entry in entries.iter().filter(|entry| entry.r#type() == EntryType::EntryConfChange) {
         let Ok(change) = ConfChange::decode(entry.data.clone().unwrap_or_default()) else { continue };
-        let id = change.node_id();
+        let id = MemberId::new(change.node_id());
         match change.r#type() {
             ConfChangeType::ConfChangeAddNode if !voters.contains(&id) => voters.push(id),
             ConfChangeType::ConfChangeRemoveNode => voters.retain(|voter| *voter != id),

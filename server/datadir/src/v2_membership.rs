@@ -1,7 +1,7 @@
 //! Encodes and decodes the membership part of a v2 store, exported as `membership_json`.
 
 use crate::DatadirError;
-use oxetcd_machine::{Member, MemberSet, Members};
+use oxetcd_machine::{Member, MemberId, MemberSet, Members};
 use oxetcd_v2::Tree;
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,10 +33,10 @@ impl Saved {
     }
 
     /// The ids and values of the files `<directory><id><file>`.
-    fn by_id<'a>(&'a self, directory: &'a str, file: &'a str) -> impl Iterator<Item = (u64, &'a str)> {
+    fn by_id<'a>(&'a self, directory: &'a str, file: &'a str) -> impl Iterator<Item = (MemberId, &'a str)> {
         self.0.iter().filter_map(move |(path, value)| {
             let hex = path.strip_prefix(directory)?.strip_suffix(file)?;
-            Some((u64::from_str_radix(hex, 16).ok()?, &**value))
+            Some((MemberId::from_hex(hex)?, &**value))
         })
     }
 
@@ -47,7 +47,7 @@ impl Saved {
     }
 
     /// The members by id.
-    pub(crate) fn members(&self) -> BTreeMap<u64, Member> {
+    pub(crate) fn members(&self) -> BTreeMap<MemberId, Member> {
         let mut members: BTreeMap<_, _> =
             self.parts("/raftAttributes").map(|member| (member.id, member)).collect();
         for Member { id, name, client_urls, .. } in self.parts("/attributes") {
@@ -56,7 +56,7 @@ impl Saved {
         members
     }
 
-    pub(crate) fn removed(&self) -> BTreeSet<u64> {
+    pub(crate) fn removed(&self) -> BTreeSet<MemberId> {
         self.by_id("/0/removed_members/", "").map(|(id, _)| id).collect()
     }
 
@@ -66,7 +66,7 @@ impl Saved {
 }
 
 /// Id, name and client URLs of each member that has published them in a serialised v2 store.
-pub fn attributes(saved: &[u8]) -> Vec<(u64, String, Vec<String>)> {
+pub fn attributes(saved: &[u8]) -> Vec<(MemberId, String, Vec<String>)> {
     Saved::decode(saved)
         .parts("/attributes")
         .map(|member| (member.id, member.name, member.client_urls))

@@ -18,8 +18,8 @@
 //! discarded, and all entries of the batch are replayed from the log.
 
 use crate::{
-    ApplyError, Downgrade, Effects, Failure, Kind, Machine, MemberChange, Outcome, Permissions, Response,
-    auth, bump, go_strings,
+    ApplyError, Downgrade, Effects, Failure, Kind, Machine, MemberChange, MemberId, Outcome, Permissions,
+    Response, auth, bump, go_strings,
     kind::Request,
     meta::{self, Applied},
     v2_apply, v2_request,
@@ -321,7 +321,7 @@ impl ApplyBatch<'_> {
                     machine,
                     &self.step,
                     index,
-                    set.member_id,
+                    MemberId::new(set.member_id),
                     attributes.name,
                     attributes.client_urls,
                 );

@@ -1,6 +1,7 @@
 //! A cluster member in the JSON form that etcd stores, changes of the membership, and the reasons to reject
 //! them.
 
+use crate::MemberId;
 use serde::{Deserialize, Deserializer, Serialize};
 
 /// One member.
@@ -8,7 +9,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 #[serde(default)]
 pub struct Member {
     /// Its id.
-    pub id: u64,
+    pub id: MemberId,
     /// Its peer URLs.
     #[serde(rename = "peerURLs", deserialize_with = "null_is_empty")]
     pub peer_urls: Vec<String>,
@@ -38,21 +39,21 @@ pub enum MemberChange {
     /// Adds a member.
     Add(Member),
     /// Promotes a learner to a voter.
-    Promote(u64),
+    Promote(MemberId),
     /// Changes a member's peer URLs.
     Update {
         /// The member.
-        id: u64,
+        id: MemberId,
         /// Its new peer URLs.
         peer_urls: Vec<String>,
     },
     /// Removes a member permanently.
-    Remove(u64),
+    Remove(MemberId),
 }
 
 impl MemberChange {
     /// The id of the affected member.
-    pub fn id(&self) -> u64 {
+    pub fn id(&self) -> MemberId {
         match self {
             MemberChange::Add(member) => member.id,
             MemberChange::Promote(id) | MemberChange::Remove(id) | MemberChange::Update { id, .. } => *id,

@@ -8,14 +8,14 @@
 //! The rules are exactly etcd's: a member that accepted a change which another rejects would have different
 //! voters.
 
-use crate::{Member, MemberChange, MemberRefusal};
+use crate::{Member, MemberChange, MemberId, MemberRefusal};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The members by id, and the ids of removed members.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemberSet {
-    members: BTreeMap<u64, Entry>,
-    removed: BTreeSet<u64>,
+    members: BTreeMap<MemberId, Entry>,
+    removed: BTreeSet<MemberId>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -28,7 +28,7 @@ impl MemberSet {
     /// Builds a member set from the current members and the ids of removed members.
     pub fn new<'a>(
         members: impl IntoIterator<Item = &'a Member>,
-        removed: impl IntoIterator<Item = u64>,
+        removed: impl IntoIterator<Item = MemberId>,
     ) -> Self {
         let entry = |member: &Member| (member.id, entry(member));
         let members = members.into_iter().map(entry).collect();
@@ -36,12 +36,12 @@ impl MemberSet {
     }
 
     /// Whether `id` is a member.
-    pub fn has(&self, id: u64) -> bool {
+    pub fn has(&self, id: MemberId) -> bool {
         self.members.contains_key(&id)
     }
 
     /// Whether `id` belongs to a removed member.
-    pub fn is_removed(&self, id: u64) -> bool {
+    pub fn is_removed(&self, id: MemberId) -> bool {
         self.removed.contains(&id)
     }
 
@@ -80,7 +80,7 @@ impl MemberSet {
     }
 
     /// Checks that no other member has one of `urls`.
-    fn urls_free(&self, id: u64, urls: &[String]) -> Result<(), MemberRefusal> {
+    fn urls_free(&self, id: MemberId, urls: &[String]) -> Result<(), MemberRefusal> {
         let mut others = self.members.iter().filter(|(other, _)| **other != id);
         match others.any(|(_, entry)| entry.peer_urls.iter().any(|url| urls.contains(url))) {
             true => Err(MemberRefusal::PeerUrlExists),

@@ -3,7 +3,7 @@
 //! A member is added by a configuration change with its id and peer URLs, and publishes its name and client
 //! URLs once it serves. Both are stored as in etcd: JSON in table `members` under the id in hex.
 
-use crate::{Downgrade, Member, MemberChange, MemberSet, meta};
+use crate::{Downgrade, Member, MemberChange, MemberId, MemberSet, meta};
 use oxetcd_storage::{Buffer, Result, Step, Table};
 use parking_lot::RwLock;
 use std::{
@@ -19,8 +19,8 @@ pub struct Members {
 
 #[derive(Debug, Default)]
 struct State {
-    members: BTreeMap<u64, Member>,
-    removed: BTreeSet<u64>,
+    members: BTreeMap<MemberId, Member>,
+    removed: BTreeSet<MemberId>,
     cluster_version: Option<String>,
     storage_version: Option<String>,
     downgrade: Downgrade,
@@ -28,7 +28,7 @@ struct State {
 
 impl State {
     /// Changes and stores the member `id`, if it exists.
-    fn alter(&mut self, step: &Step<'_>, id: u64, change: impl FnOnce(&mut Member)) -> bool {
+    fn alter(&mut self, step: &Step<'_>, id: MemberId, change: impl FnOnce(&mut Member)) -> bool {
         let member = self.members.get_mut(&id).map(|member| {
             change(member);
             store(step, member);
@@ -59,7 +59,7 @@ impl Members {
             return Err(oxetcd_storage::Error::Corrupt(damaged));
         }
         buffer.scan(Table::MembersRemoved, &[], None, &mut |key, _| {
-            let id = std::str::from_utf8(key).ok().and_then(|hex| u64::from_str_radix(hex, 16).ok());
+            let id = std::str::from_utf8(key).ok().and_then(MemberId::from_hex);
             state.removed.extend(id);
             ControlFlow::Continue(())
         })?;
@@ -76,12 +76,12 @@ impl Members {
     }
 
     /// The member `id`.
-    pub fn get(&self, id: u64) -> Option<Member> {
+    pub fn get(&self, id: MemberId) -> Option<Member> {
         self.state.read().members.get(&id).cloned()
     }
 
     /// Whether `id` belongs to a removed member.
-    pub fn is_removed(&self, id: u64) -> bool {
+    pub fn is_removed(&self, id: MemberId) -> bool {
         self.state.read().removed.contains(&id)
     }
 
@@ -92,7 +92,7 @@ impl Members {
     }
 
     /// Ids of the members that were removed.
-    pub fn removed(&self) -> Vec<u64> {
+    pub fn removed(&self) -> Vec<MemberId> {
         self.state.read().removed.iter().copied().collect()
     }
 
@@ -120,7 +120,7 @@ impl Members {
     }
 
     /// Replaces the members and the removed ids.
-    pub fn replace(&self, step: &Step<'_>, members: BTreeMap<u64, Member>, removed: BTreeSet<u64>) {
+    pub fn replace(&self, step: &Step<'_>, members: BTreeMap<MemberId, Member>, removed: BTreeSet<MemberId>) {
         let mut state = self.state.write();
         for id in state.members.keys() {
             step.delete(Table::Members, key(*id));
@@ -138,7 +138,13 @@ impl Members {
     }
 
     /// Stores a member's name and client URLs. Returns `false` for an unknown member.
-    pub fn set_attributes(&self, step: &Step<'_>, id: u64, name: String, client_urls: Vec<String>) -> bool {
+    pub fn set_attributes(
+        &self,
+        step: &Step<'_>,
+        id: MemberId,
+        name: String,
+        client_urls: Vec<String>,
+    ) -> bool {
         self.state.write().alter(step, id, |member| {
             member.name = name;
             member.client_urls = client_urls;
@@ -186,11 +192,11 @@ fn store(step: &Step<'_>, member: &Member) {
     step.put(Table::Members, key(member.id), json);
 }
 
-fn store_removed(step: &Step<'_>, id: u64) {
+fn store_removed(step: &Step<'_>, id: MemberId) {
     step.put(Table::MembersRemoved, key(id), &b"removed"[..]);
 }
 
-fn key(id: u64) -> Vec<u8> {
+fn key(id: MemberId) -> Vec<u8> {
     format!("{id:x}").into_bytes()
 }
 
@@ -204,25 +210,26 @@ mod tests {
     fn members_are_persisted_in_etcd_format() -> Result<()> {
         let buffer = Buffer::new(Arc::new(Memory::new()));
         let members = Members::open(&buffer)?;
-        let member = Member { id: 0xab, peer_urls: vec!["http://a:1".into()], ..Member::default() };
+        let member =
+            Member { id: MemberId::new(0xab), peer_urls: vec!["http://a:1".into()], ..Member::default() };
         members.make(&buffer.begin(), MemberChange::Add(member));
         let stored = buffer.get(Table::Members, b"ab")?;
         assert_eq!(stored.as_deref(), Some(&br#"{"id":171,"peerURLs":["http://a:1"]}"#[..]));
-        members.set_attributes(&buffer.begin(), 0xab, "m".into(), vec!["http://a:2".into()]);
-        members.set_attributes(&buffer.begin(), 1, "unknown".into(), vec![]);
+        members.set_attributes(&buffer.begin(), MemberId::new(0xab), "m".into(), vec!["http://a:2".into()]);
+        members.set_attributes(&buffer.begin(), MemberId::new(1), "unknown".into(), vec![]);
         members.set_cluster_version(&buffer.begin(), "3.7.0".into());
         let reopened = Members::open(&buffer)?;
         assert_eq!(reopened.list(), members.list());
-        assert_eq!(reopened.get(0xab).map(|m| m.name), Some("m".into()));
+        assert_eq!(reopened.get(MemberId::new(0xab)).map(|m| m.name), Some("m".into()));
         assert_eq!(reopened.cluster_version().as_deref(), Some("3.7.0"));
-        let update = MemberChange::Update { id: 0xab, peer_urls: vec!["http://b:1".into()] };
+        let update = MemberChange::Update { id: MemberId::new(0xab), peer_urls: vec!["http://b:1".into()] };
         reopened.make(&buffer.begin(), update);
-        let updated = Members::open(&buffer)?.get(0xab).map(|m| (m.name, m.peer_urls));
+        let updated = Members::open(&buffer)?.get(MemberId::new(0xab)).map(|m| (m.name, m.peer_urls));
         assert_eq!(updated, Some(("m".into(), vec!["http://b:1".into()])));
-        reopened.make(&buffer.begin(), MemberChange::Remove(0xab));
+        reopened.make(&buffer.begin(), MemberChange::Remove(MemberId::new(0xab)));
         let again = Members::open(&buffer)?;
-        assert!(again.list().is_empty() && again.is_removed(0xab));
-        assert_eq!(again.member_set(), MemberSet::new([], [0xab]));
+        assert!(again.list().is_empty() && again.is_removed(MemberId::new(0xab)));
+        assert_eq!(again.member_set(), MemberSet::new([], [MemberId::new(0xab)]));
         Ok(())
     }
 }

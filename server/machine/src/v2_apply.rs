@@ -1,7 +1,7 @@
 //! Applies v2 requests: those of the v2 API, and the cluster updates of etcd 3.5 and older.
 
 use crate::{
-    ApplyError, Machine, MemberChange, Outcome, Response,
+    ApplyError, Machine, MemberChange, MemberId, Outcome, Response,
     v2_records::V2Records,
     v2_request::{self, V2Change},
 };
@@ -35,7 +35,7 @@ pub(crate) fn set_attributes(
     machine: &Machine,
     step: &Step<'_>,
     log_index: u64,
-    id: u64,
+    id: MemberId,
     name: String,
     client_urls: Vec<String>,
 ) {
@@ -63,7 +63,7 @@ pub(crate) fn members_changed(machine: &Machine, step: &Step<'_>, log_index: u64
 
 /// Replays a normal log entry on a tree that was loaded from an earlier snapshot. For configuration changes
 /// see [`of_change`].
-pub fn replay(tree: &mut Tree, data: &Bytes, is_member: impl Fn(u64) -> bool) {
+pub fn replay(tree: &mut Tree, data: &Bytes, is_member: impl Fn(MemberId) -> bool) {
     let counted = match v2_request::cluster_change(data) {
         V2Change::Attributes { id, .. } => is_member(id),
         V2Change::ClusterVersion(_) => true,

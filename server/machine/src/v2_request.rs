@@ -6,7 +6,10 @@
 //! Two of them concern every member: a member publishes its name and client URLs by a put below `/0/members`,
 //! and the leader the cluster version by a put to `/0/version`. All others affect only the v2 store.
 
-use crate::go_strings::{decode_request, decode_v2_request};
+use crate::{
+    MemberId,
+    go_strings::{decode_request, decode_v2_request},
+};
 use bytes::Bytes;
 use oxetcd_api::etcdserverpb::Request;
 use prost::encoding::decode_varint;
@@ -22,7 +25,7 @@ pub enum V2Change {
     /// A member's name and client URLs.
     Attributes {
         /// The member.
-        id: u64,
+        id: MemberId,
         /// Its name.
         name: String,
         /// Its client URLs.
@@ -87,7 +90,7 @@ pub fn cluster_change(data: &Bytes) -> V2Change {
     if let Some(set) = request.cluster_member_attr_set {
         let attributes = set.member_attributes.unwrap_or_default();
         return V2Change::Attributes {
-            id: set.member_id,
+            id: MemberId::new(set.member_id),
             name: attributes.name,
             client_urls: attributes.client_urls,
         };
@@ -104,7 +107,7 @@ pub(crate) fn change(request: &Request) -> V2Change {
         return V2Change::ClusterVersion(request.val().to_owned());
     }
     let place = request.path().strip_prefix("/0/members/").and_then(|rest| rest.strip_suffix("/attributes"));
-    let id = place.and_then(|hex| u64::from_str_radix(hex, 16).ok());
+    let id = place.and_then(MemberId::from_hex);
     match (id, serde_json::from_str::<Attributes>(request.val())) {
         (Some(id), Ok(Attributes { name, client_urls })) => V2Change::Attributes { id, name, client_urls },
         _ => V2Change::None,
@@ -140,7 +143,7 @@ mod tests {
         let request = put("/0/members/2a/attributes", r#"{"name":"n","clientURLs":["http://a:1"]}"#);
         assert_eq!(decoded(request.encode_to_vec()), Some(request.clone()));
         let urls = vec!["http://a:1".to_owned()];
-        let expected = V2Change::Attributes { id: 42, name: "n".into(), client_urls: urls };
+        let expected = V2Change::Attributes { id: MemberId::new(42), name: "n".into(), client_urls: urls };
         assert_eq!(change(&request), expected);
     }
 

@@ -1,13 +1,14 @@
 //! Recovery instructions that end the error messages of a member whose data cannot be used.
 
 use oxetcd_datadir::{Finding, Marker, checksum_file, index_cache::IndexCache};
+use oxetcd_machine::MemberId;
 use std::path::Path;
 
 /// The directory of the database, relative to the data directory.
 const SNAP_DIR: &str = "member/snap";
 
 /// How to replace member `id`, with and without a quorum. The manual has the same steps.
-pub(crate) fn replace_member(id: u64) -> String {
+pub(crate) fn replace_member(id: MemberId) -> String {
     format!(
         "Move its data dir aside and keep it. If the other members have a quorum, run `etcdctl member remove {id:x}` \
          and `etcdctl member add`, and start it with a new data dir and --initial-cluster-state=existing. If they \

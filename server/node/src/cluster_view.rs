@@ -11,7 +11,7 @@ use crate::{
     tasks::Shutdown,
 };
 use futures::{FutureExt, future::BoxFuture};
-use oxetcd_machine::{Downgrade, Member, MemberChange};
+use oxetcd_machine::{ClusterId, Downgrade, Member, MemberChange, MemberId};
 use oxetcd_metrics::Metrics;
 use oxetcd_peer::Peers;
 use std::{
@@ -24,7 +24,7 @@ use std::{
 
 /// The members of the cluster, and the means to reach them.
 pub(crate) struct ClusterView {
-    cluster_id: u64,
+    cluster_id: ClusterId,
     /// After a forced start, the index of the entry that removes the last other member.
     alone_at: Option<u64>,
     is_learner: AtomicBool,
@@ -48,7 +48,7 @@ impl ClusterView {
         metrics: Arc<Metrics>,
     ) -> Self {
         ClusterView {
-            cluster_id: log.header().cluster_id,
+            cluster_id: ClusterId::new(log.header().cluster_id),
             alone_at,
             is_learner: AtomicBool::new(false),
             is_sole_voter: AtomicBool::new(false),
@@ -61,11 +61,11 @@ impl ClusterView {
         }
     }
 
-    pub(crate) fn member_id(&self) -> u64 {
+    pub(crate) fn member_id(&self) -> MemberId {
         self.log.member_id()
     }
 
-    pub(crate) fn cluster_id(&self) -> u64 {
+    pub(crate) fn cluster_id(&self) -> ClusterId {
         self.cluster_id
     }
 
@@ -83,16 +83,16 @@ impl ClusterView {
         self.database.machine().members().list()
     }
 
-    pub(crate) fn member(&self, id: u64) -> Option<Member> {
+    pub(crate) fn member(&self, id: MemberId) -> Option<Member> {
         self.database.machine().members().get(id)
     }
 
     /// The ids of the voters, which may include this member.
-    pub(crate) fn voters(&self) -> Vec<u64> {
+    pub(crate) fn voters(&self) -> Vec<MemberId> {
         self.members().iter().filter(|member| !member.is_learner).map(|member| member.id).collect()
     }
 
-    pub(crate) fn is_removed(&self, id: u64) -> bool {
+    pub(crate) fn is_removed(&self, id: MemberId) -> bool {
         self.database.machine().members().is_removed(id)
     }
 
@@ -125,7 +125,7 @@ impl ClusterView {
     /// Sends a request to a member, trying each of its peer URLs.
     pub(crate) fn ask(
         &self,
-        member_id: u64,
+        member_id: MemberId,
         question: PeerRequest,
     ) -> BoxFuture<'static, Result<PeerResponse, PeerRequestError>> {
         let member = self.member(member_id);
@@ -135,18 +135,22 @@ impl ClusterView {
     }
 
     /// Since when this member is connected to another one, if it is.
-    pub(crate) fn connected_since(&self, member_id: u64) -> Option<Instant> {
-        self.peers.active_since(member_id)
+    pub(crate) fn connected_since(&self, member_id: MemberId) -> Option<Instant> {
+        self.peers.active_since(member_id.get())
     }
 
     /// The members that this one is connected to.
-    pub(crate) fn connected(&self) -> Vec<u64> {
-        self.peers.ids().into_iter().filter(|id| self.connected_since(*id).is_some()).collect()
+    pub(crate) fn connected(&self) -> Vec<MemberId> {
+        self.peer_ids().filter(|id| self.connected_since(*id).is_some()).collect()
+    }
+
+    fn peer_ids(&self) -> impl Iterator<Item = MemberId> + use<> {
+        self.peers.ids().into_iter().map(MemberId::new)
     }
 
     /// Whether a peer last reported support for v2 entries; `None` if it has not reported.
-    pub(crate) fn reads_v2(&self, member_id: u64) -> Option<bool> {
-        self.peers.reads_v2(member_id)
+    pub(crate) fn reads_v2(&self, member_id: MemberId) -> Option<bool> {
+        self.peers.reads_v2(member_id.get())
     }
 
     /// Marks this member as removed from the cluster.
@@ -157,10 +161,10 @@ impl ClusterView {
     /// Updates the transport after a membership change.
     pub(crate) fn update_peers(&self, change: &MemberChange) {
         match change {
-            MemberChange::Add(member) => self.peers.add(member.id, &member.peer_urls),
-            MemberChange::Update { id, peer_urls } => self.peers.update(*id, peer_urls),
+            MemberChange::Add(member) => self.peers.add(member.id.get(), &member.peer_urls),
+            MemberChange::Update { id, peer_urls } => self.peers.update(id.get(), peer_urls),
             MemberChange::Remove(id) if *id == self.member_id() => self.mark_removed(),
-            MemberChange::Remove(id) => self.peers.remove(*id),
+            MemberChange::Remove(id) => self.peers.remove(id.get()),
             MemberChange::Promote(_) => {}
         }
     }
@@ -177,14 +181,14 @@ impl ClusterView {
         if self.alone_at.is_some_and(|index| self.log.applied() < index) {
             members.retain(|member| member.id == self.member_id());
         }
-        for id in self.peers.ids() {
+        for id in self.peer_ids() {
             if members.iter().all(|member| member.id != id) {
-                self.peers.remove(id);
+                self.peers.remove(id.get());
             }
         }
         for member in members {
-            self.peers.add(member.id, &member.peer_urls);
-            self.peers.update(member.id, &member.peer_urls);
+            self.peers.add(member.id.get(), &member.peer_urls);
+            self.peers.update(member.id.get(), &member.peer_urls);
         }
     }
 

@@ -9,7 +9,7 @@ use crate::{
     peer::PeerClient,
 };
 use oxetcd_datadir::Export;
-use oxetcd_machine::{Machine, MemberChange};
+use oxetcd_machine::{Machine, MemberChange, MemberId};
 use std::{io, ops::Deref, path::Path, sync::Arc};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -74,7 +74,7 @@ impl Host {
     }
 
     /// The leader and its term, as one consistent pair.
-    pub fn leader(&self) -> (u64, u64) {
+    pub fn leader(&self) -> (Option<MemberId>, u64) {
         let seen = self.node.0.log.leadership().seen();
         (seen.leader, seen.term)
     }
@@ -112,7 +112,7 @@ impl Host {
     }
 
     /// Transfers the leadership from this member to another.
-    pub async fn transfer_leadership(&self, to: u64) -> Result<(), Error> {
+    pub async fn transfer_leadership(&self, to: MemberId) -> Result<(), Error> {
         transfer(&self.node.0.log, to, self.node.limits().request_timeout).await
     }
 
@@ -123,12 +123,12 @@ impl Host {
     }
 
     /// Reports each successor to which this member hands over because of its disk, and the reason.
-    pub fn demotions(&self) -> watch::Receiver<(u64, String)> {
+    pub fn demotions(&self) -> watch::Receiver<(MemberId, String)> {
         self.node.0.health.demotions()
     }
 
     /// The members that this one is connected to.
-    pub fn connected(&self) -> Vec<u64> {
+    pub fn connected(&self) -> Vec<MemberId> {
         self.node.0.cluster.connected()
     }
 

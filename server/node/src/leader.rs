@@ -4,6 +4,7 @@
 //! The raft loop writes it on every leader change that raft reports; other tasks read it, or wait for the
 //! next change.
 
+use oxetcd_machine::MemberId;
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
@@ -14,8 +15,8 @@ const MAX_LEADERLESS_ELECTIONS: u32 = 3;
 /// This member's latest view of the leader.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct LeaderView {
-    /// The leader; 0 when there is none.
-    pub leader: u64,
+    /// The leader, if there is one.
+    pub leader: Option<MemberId>,
     /// The term of this view.
     pub(crate) term: u64,
     /// When the leader last changed.
@@ -51,13 +52,13 @@ impl Leadership {
         Leadership { seen: watch::Sender::default(), given_up: watch::Sender::default(), election }
     }
 
-    /// Records the new leader; 0 for none.
-    pub(crate) fn changed(&self, leader: u64, term: u64) {
+    /// Records the new leader, or the loss of one.
+    pub(crate) fn changed(&self, leader: Option<MemberId>, term: u64) {
         self.seen.send_if_modified(|seen| {
-            if leader != 0 && leader != seen.leader {
+            if leader.is_some() && leader != seen.leader {
                 seen.elected = Some(Instant::now());
             }
-            if leader == 0 && seen.leader != 0 {
+            if leader.is_none() && seen.leader.is_some() {
                 seen.lost = Some(Instant::now());
             }
             let changed = (seen.leader, seen.term) != (leader, term);
@@ -76,7 +77,7 @@ impl Leadership {
     /// told that there is none.
     pub(crate) fn is_leaderless(&self) -> bool {
         let LeaderView { leader, lost, .. } = self.seen();
-        leader == 0 && lost.is_none_or(|lost| lost.elapsed() >= self.election)
+        leader.is_none() && lost.is_none_or(|lost| lost.elapsed() >= self.election)
     }
 
     /// Subscribes to changes of the view.
@@ -85,22 +86,26 @@ impl Leadership {
     }
 
     /// Resolves with the leader as soon as there is one.
-    pub(crate) async fn leader(&self) -> u64 {
+    pub(crate) async fn leader(&self) -> MemberId {
         let mut seen = self.seen.subscribe();
-        let found = seen.wait_for(|seen| seen.leader != 0).await.map_or(0, |seen| seen.leader);
-        if found == 0 {
+        let found = seen.wait_for(|seen| seen.leader.is_some()).await.ok().and_then(|seen| seen.leader);
+        match found {
+            Some(leader) => leader,
             // Unreachable: `self` owns the sender.
-            std::future::pending::<()>().await;
+            None => std::future::pending().await,
         }
-        found
     }
 
     /// Runs `call`, which waits for `leader`, and abandons it as soon as another member is known to lead.
     /// While there is no leader it goes on, because nobody else could answer.
-    pub(crate) async fn unless_replaced<T>(&self, leader: u64, call: impl Future<Output = T>) -> Option<T> {
+    pub(crate) async fn unless_replaced<T>(
+        &self,
+        leader: MemberId,
+        call: impl Future<Output = T>,
+    ) -> Option<T> {
         let replaced = async {
             // It cannot fail: `self` owns the sender.
-            let _ = self.seen.subscribe().wait_for(|seen| seen.leader != 0 && seen.leader != leader).await;
+            let _ = self.seen.subscribe().wait_for(|seen| seen.leader.is_some_and(|new| new != leader)).await;
         };
         tokio::select! {
             biased;
@@ -125,14 +130,14 @@ impl Leadership {
         loop {
             let led = tokio::time::timeout(
                 self.election * MAX_LEADERLESS_ELECTIONS,
-                seen.wait_for(|seen| seen.leader != 0),
+                seen.wait_for(|seen| seen.leader.is_some()),
             );
             if !matches!(led.await, Ok(Ok(_))) {
                 self.given_up.send_replace(true);
                 self.leader().await;
             }
             self.given_up.send_replace(false);
-            if seen.wait_for(|seen| seen.leader == 0).await.is_err() {
+            if seen.wait_for(|seen| seen.leader.is_none()).await.is_err() {
                 return;
             }
         }
@@ -140,13 +145,13 @@ impl Leadership {
 
     /// Classifies the timeout of a request that started at `began`. `connected` reports whether this member
     /// has since been connected to the leader or, if it is the leader, to a quorum.
-    pub(crate) fn why_lost(&self, began: Instant, connected: impl FnOnce(u64) -> bool) -> Lost {
+    pub(crate) fn why_lost(&self, began: Instant, connected: impl FnOnce(MemberId) -> bool) -> Lost {
         let LeaderView { leader, elected, .. } = self.seen();
         // It takes about two timeouts from the loss of a leader to the next one.
         let lost_at = elected.and_then(|elected| Some((elected, elected.checked_sub(2 * self.election)?)));
         if lost_at.is_some_and(|(elected, lost)| lost < began && began < elected) {
             Lost::LeaderFailed
-        } else if leader != 0 && !connected(leader) {
+        } else if leader.is_some_and(|leader| !connected(leader)) {
             Lost::Disconnected
         } else {
             Lost::TimedOut
@@ -166,22 +171,22 @@ mod tests {
         let leadership = Leadership::new(ELECTION);
         let lost = |began, connected| leadership.why_lost(began, |_| connected);
         assert_eq!(lost(before, false), Lost::TimedOut, "without a leader nobody is to be connected to");
-        leadership.changed(7, 2);
+        leadership.changed(Some(MemberId::new(7)), 2);
         let after = Instant::now();
         assert_eq!(lost(before, true), Lost::LeaderFailed);
         assert_eq!(lost(before - 3 * ELECTION, true), Lost::TimedOut, "it was late before the election");
         assert_eq!(lost(after, true), Lost::TimedOut);
         assert_eq!(lost(after, false), Lost::Disconnected);
-        leadership.changed(0, 2);
+        leadership.changed(None, 2);
         assert_eq!(lost(after, false), Lost::TimedOut);
     }
 
     #[test]
     fn same_leader_in_new_term_updates_only_the_term() {
         let leadership = Leadership::new(ELECTION);
-        leadership.changed(7, 2);
+        leadership.changed(Some(MemberId::new(7)), 2);
         let first = leadership.seen();
-        leadership.changed(7, 3);
+        leadership.changed(Some(MemberId::new(7)), 3);
         assert_eq!(leadership.seen(), LeaderView { term: 3, ..first });
     }
 
@@ -190,20 +195,20 @@ mod tests {
         let leadership = std::sync::Arc::new(Leadership::new(ELECTION));
         let watched = leadership.clone();
         tokio::spawn(async move { watched.watch().await });
-        leadership.changed(7, 1);
+        leadership.changed(Some(MemberId::new(7)), 1);
         let waits = |time| tokio::time::timeout(time, leadership.given_up());
         assert!(waits(10 * ELECTION).await.is_err(), "there is a leader");
-        leadership.changed(0, 1);
+        leadership.changed(None, 1);
         assert!(waits(ELECTION * 29 / 10).await.is_err(), "an election may take a while");
-        leadership.changed(8, 2);
+        leadership.changed(Some(MemberId::new(8)), 2);
         assert!(waits(10 * ELECTION).await.is_err(), "there is another one");
-        leadership.changed(0, 2);
+        leadership.changed(None, 2);
         assert!(waits(ELECTION * 31 / 10).await.is_ok());
         assert!(waits(ELECTION).await.is_ok(), "and it stays so");
-        leadership.changed(9, 3);
+        leadership.changed(Some(MemberId::new(9)), 3);
         // On the paused clock: until the task above has seen it.
         tokio::time::sleep(Duration::from_millis(1)).await;
         assert!(waits(ELECTION).await.is_err());
-        assert_eq!(leadership.leader().await, 9);
+        assert_eq!(leadership.leader().await, MemberId::new(9));
     }
 }

@@ -33,7 +33,7 @@ use oxetcd_api::{
 };
 use oxetcd_config::Config;
 use oxetcd_lease::LeaseKeys;
-use oxetcd_machine::Machine;
+use oxetcd_machine::{Machine, MemberId};
 use oxetcd_metrics::Metrics;
 use prost::Message;
 use std::{
@@ -168,7 +168,7 @@ impl LeaseManager {
     /// have taken effect, which is harmless: a repeated renewal can only prolong its lease.
     async fn at_leader<'a, T>(
         &'a self,
-        answer: impl Fn(Option<u64>) -> BoxFuture<'a, Result<T, LessorError>>,
+        answer: impl Fn(Option<MemberId>) -> BoxFuture<'a, Result<T, LessorError>>,
     ) -> Result<T, LessorError> {
         let me = self.log.member_id();
         let answered = tokio::time::timeout(self.log.limits().request_timeout, async {
@@ -192,14 +192,14 @@ impl LeaseManager {
             }
         });
         answered.await.unwrap_or_else(|_| {
-            let led = self.log.leadership().seen().leader != 0;
+            let led = self.log.leadership().seen().leader.is_some();
             Err(LessorError::Failed(if led { Error::Timeout } else { Error::NoLeader }))
         })
     }
 
     async fn ask<A: Message + Default + 'static>(
         &self,
-        leader: u64,
+        leader: MemberId,
         path: &str,
         request: &impl Message,
     ) -> Result<A, LessorError> {
@@ -277,7 +277,7 @@ impl LeaseHost for LeaseManager {
 
     fn leads_in(&self) -> Option<u64> {
         let seen = self.log.leadership().seen();
-        (seen.leader == self.log.member_id()).then_some(seen.term)
+        (seen.leader == Some(self.log.member_id())).then_some(seen.term)
     }
 
     fn logs_checkpoints(&self) -> bool {

@@ -18,7 +18,7 @@ use arc_swap::Guard;
 use bytes::Bytes;
 use oxetcd_datadir::Export;
 use oxetcd_gate::{Refusal, Subject};
-use oxetcd_machine::{Machine, MemberChange};
+use oxetcd_machine::{Machine, MemberChange, MemberId};
 use std::{ops::Deref, sync::Arc, time::Instant};
 use tokio::sync::oneshot;
 
@@ -90,7 +90,7 @@ pub trait Log: Send + Sync {
     }
 
     /// Starts to transfer leadership. Success shows as an [`Event::Leader`]; a failure is not reported.
-    fn transfer_leadership(&self, to: u64);
+    fn transfer_leadership(&self, to: MemberId);
 
     /// Asks for the replication status. The receiver fails if the log has stopped.
     fn replication(&self) -> oneshot::Receiver<Replication>;
@@ -164,10 +164,10 @@ pub struct Snapshot {
 pub enum Event {
     /// The term has risen.
     Term(u64),
-    /// The leader has changed; 0 for none.
+    /// The leader has changed, or was lost.
     Leader {
         /// The new leader.
-        leader: u64,
+        leader: Option<MemberId>,
         /// Its term.
         term: u64,
     },
@@ -194,9 +194,9 @@ pub enum Event {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Replication {
     /// The reporting member.
-    pub id: u64,
-    /// The leader; 0 if none is known.
-    pub leader: u64,
+    pub id: MemberId,
+    /// The leader, if one is known.
+    pub leader: Option<MemberId>,
     /// All members, sorted by id; empty unless the reporting member leads.
     pub progress: Vec<MemberProgress>,
 }
@@ -205,7 +205,7 @@ pub struct Replication {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemberProgress {
     /// The member.
-    pub id: u64,
+    pub id: MemberId,
     /// The highest index known to be in its log.
     pub matched: u64,
     /// The next index to send to it.

@@ -6,7 +6,7 @@ use crate::{
     log::{ClusterRules, Log, Read, Sink},
     log_client::LogClient,
 };
-use oxetcd_machine::Machine;
+use oxetcd_machine::{ClusterId, Machine, MemberId};
 use oxetcd_metrics::Metrics;
 use oxetcd_mvcc::Compaction;
 use oxetcd_peer::{PeerHost, Peers};
@@ -15,9 +15,9 @@ use std::sync::Arc;
 /// A log that replaces raft and the member's files, with the state that it has loaded. It delivers no snapshots.
 pub struct OpenedLog {
     /// This member's id.
-    pub member_id: u64,
+    pub member_id: MemberId,
     /// The cluster's id.
-    pub cluster_id: u64,
+    pub cluster_id: ClusterId,
     /// The state, on an engine that the log provides.
     pub machine: Machine,
     /// A compaction that was interrupted.

@@ -8,6 +8,7 @@ use crate::{
     startup::Components,
 };
 use oxetcd_admission::Memory;
+use oxetcd_machine::{ClusterId, MemberId};
 use oxetcd_metrics::Metrics;
 use std::{sync::Arc, time::Instant};
 
@@ -78,12 +79,12 @@ impl Node {
     }
 
     /// This member's id.
-    pub fn member_id(&self) -> u64 {
+    pub fn member_id(&self) -> MemberId {
         self.0.log.member_id()
     }
 
     /// The cluster's id.
-    pub fn cluster_id(&self) -> u64 {
+    pub fn cluster_id(&self) -> ClusterId {
         self.0.cluster.cluster_id()
     }
 
@@ -105,7 +106,7 @@ impl Node {
     /// Whether this member has had no leader for an election timeout, or since its start.
     pub fn is_leaderless(&self) -> bool {
         // The first check takes no lock.
-        self.progress().leader == 0 && self.0.log.leadership().is_leaderless()
+        self.progress().leader.is_none() && self.0.log.leadership().is_leaderless()
     }
 
     /// Fails if the caller is to be redirected. For the start of a call of several requests, which cannot be

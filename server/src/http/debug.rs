@@ -5,6 +5,7 @@ use http::{Method, Request, StatusCode};
 use http_body_util::{BodyExt, Limited};
 use oxetcd_config::shown_arguments;
 use oxetcd_logging::Level;
+use oxetcd_machine::MemberId;
 use oxetcd_node::{MemberProgress, Node};
 use oxetcd_transport::server::Drained;
 use serde::Deserialize;
@@ -23,8 +24,9 @@ pub(crate) async fn vars(member: &Node) -> Text {
         .unwrap_or_default();
     let progress = member.progress();
     let id = member.member_id();
-    let hex = |id: u64| format!("{id:x}");
-    let leads = progress.leader == id;
+    let hex = |id: MemberId| format!("{id:x}");
+    let leader = format!("{:x}", MemberId::or_zero(progress.leader));
+    let leads = progress.leader == Some(id);
     let followed = |peer: &MemberProgress| {
         let state = if peer.snapshot_pending { "StateSnapshot" } else { "StateReplicate" };
         (hex(peer.id), json!({ "match": peer.matched, "next": peer.next, "state": state }))
@@ -33,9 +35,9 @@ pub(crate) async fn vars(member: &Node) -> Text {
     let status = json!({
         "id": hex(id),
         "term": progress.term,
-        "vote": hex(progress.leader),
+        "vote": leader,
         "commit": progress.committed,
-        "lead": hex(progress.leader),
+        "lead": leader,
         "raftState": if leads { "StateLeader" } else { "StateFollower" },
         "applied": progress.applied,
         "progress": others,

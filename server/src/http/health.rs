@@ -43,7 +43,7 @@ async fn unhealthy(member: &Node, serializable: bool, excluded: &[String]) -> St
             return format!("ALARM {name}");
         }
     }
-    if !serializable && member.progress().leader == 0 {
+    if !serializable && member.progress().leader.is_none() {
         return "RAFT NO LEADER".to_owned();
     }
     match member.maintenance().check_health(!serializable).await {

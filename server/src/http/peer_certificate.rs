@@ -14,7 +14,7 @@
 use super::Text;
 use http::{Request, StatusCode};
 use oxetcd_config::{Config, Url, parse_urls};
-use oxetcd_datadir::Member;
+use oxetcd_machine::{Member, MemberId};
 use oxetcd_node::{Node, RestoreAgreement};
 use oxetcd_tls::{ClientCertificate, Identity};
 use oxetcd_transport::server::Remote;
@@ -38,12 +38,12 @@ pub(crate) struct PeerCertificates {
     own_files: Vec<PathBuf>,
     /// The client-only certificate with which each member was last admitted. Many requests of a member do not
     /// name their sender.
-    recognized: Mutex<HashMap<u64, ClientCertificate>>,
+    recognized: Mutex<HashMap<MemberId, ClientCertificate>>,
 }
 
 /// The members and users that a process knows.
 pub(super) trait Roster {
-    fn member_id(&self) -> u64;
+    fn member_id(&self) -> MemberId;
     fn members(&self) -> Vec<Member>;
     /// Whether authentication is enabled, and `name` is a user without the root role.
     fn is_restricted(&self, name: &str) -> bool;
@@ -52,7 +52,7 @@ pub(super) trait Roster {
 }
 
 impl Roster for Node {
-    fn member_id(&self) -> u64 {
+    fn member_id(&self) -> MemberId {
         Node::member_id(self)
     }
 
@@ -71,7 +71,7 @@ impl Roster for Node {
 
 /// A restored member takes votes before it runs.
 impl Roster for RestoreAgreement {
-    fn member_id(&self) -> u64 {
+    fn member_id(&self) -> MemberId {
         RestoreAgreement::member_id(self)
     }
 
@@ -100,7 +100,7 @@ pub(super) enum Verdict {
 pub(super) struct Claim {
     certificate: ClientCertificate,
     /// The id of the member that the request names as its sender.
-    sender: Option<u64>,
+    sender: Option<MemberId>,
     urls: Vec<Url>,
 }
 
@@ -187,7 +187,7 @@ impl PeerCertificates {
         Some(refusal(&claim.certificate))
     }
 
-    fn remember(&self, sender: Option<u64>, certificate: &ClientCertificate) {
+    fn remember(&self, sender: Option<MemberId>, certificate: &ClientCertificate) {
         if let Some(id) = sender {
             self.recognized.lock().unwrap_or_else(PoisonError::into_inner).insert(id, certificate.clone());
         }
@@ -206,8 +206,8 @@ fn parsed(urls: &[String]) -> impl Iterator<Item = Url> + '_ {
     urls.iter().flat_map(|url| parse_urls(url)).flatten()
 }
 
-fn sender_of<B>(request: &Request<B>) -> Option<u64> {
-    u64::from_str_radix(request.headers().get(SENDER)?.to_str().ok()?, 16).ok()
+fn sender_of<B>(request: &Request<B>) -> Option<MemberId> {
+    MemberId::from_hex(request.headers().get(SENDER)?.to_str().ok()?)
 }
 
 /// Whether `remote` is the host of `url`. All loopback addresses are one host.

@@ -2,6 +2,7 @@
 
 use super::Text;
 use http::{Request, StatusCode, header};
+use oxetcd_machine::MemberId;
 use oxetcd_node::{Context, Error, ErrorKind, Node, UserSlot, peer_routes::ID_NOT_FOUND};
 use oxetcd_transport::server::Drained;
 
@@ -44,12 +45,14 @@ fn forwarded_token(request: &Request<Drained>) -> Context {
     oxetcd_node::Context::of(&bare)
 }
 
-fn parse(id: &str) -> Result<u64, Text> {
-    id.parse().map_err(|_| Text::error(StatusCode::NOT_FOUND, format!("member {id} not found in cluster")))
+fn parse(id: &str) -> Result<MemberId, Text> {
+    id.parse()
+        .map(MemberId::new)
+        .map_err(|_| Text::error(StatusCode::NOT_FOUND, format!("member {id} not found in cluster")))
 }
 
 /// The responses that official members expect.
-fn failed(id: u64, error: Error) -> Text {
+fn failed(id: MemberId, error: Error) -> Text {
     match error {
         Error::MemberNotFound => return Text::error(StatusCode::NOT_FOUND, ID_NOT_FOUND),
         Error::MemberNotLearner => {

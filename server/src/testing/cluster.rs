@@ -126,7 +126,7 @@ impl TestCluster {
             let link = Link { from: Some(member.number), to: candidate.number };
             !faults.cuts(link)
                 && !faults.holds(link)
-                && node_of(member).is_some_and(|node| node.progress().leader == id)
+                && node_of(member).is_some_and(|node| node.progress().leader == Some(id))
         };
         follows(&candidate)
             && self.members.iter().filter(follows).count() > candidate.network.peer_urls.len() / 2

@@ -37,7 +37,7 @@ async fn data_dir_with_3_4_peers_is_refused_unchanged() {
     go_data_dir(&first, &[]).await;
     let member = |name: &str, url: String| {
         let peer_urls = vec![url];
-        Member { id: member_id(&peer_urls, "t"), name: name.to_owned(), peer_urls, ..Member::default() }
+        Member { id: member_id(&peer_urls, "t").get(), name: name.to_owned(), peer_urls, ..Member::default() }
     };
     let mine = format!("http://127.0.0.1:{}", oxetcd_testkit::free_port());
     let members = vec![member("default", mine), member("old", old_member())];

@@ -150,7 +150,7 @@ async fn data_at_the_limits_survives_restart_and_restore() -> Outcome {
     save_snapshot(channel, &snapshot).await?;
 
     let urls = vec!["http://localhost:2380".to_owned()];
-    let me = member_id(&urls, "etcd-cluster");
+    let me = member_id(&urls, "etcd-cluster").get();
     let restored = dir.path().join("restored");
     let restore = Restore {
         snapshot,

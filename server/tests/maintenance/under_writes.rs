@@ -67,7 +67,7 @@ impl Writer {
 /// Makes a data dir of a snapshot.
 fn restore(snapshot: &Path, data_dir: &Path) -> Result<(), String> {
     let urls = vec!["http://localhost:2380".to_owned()];
-    let me = member_id(&urls, "etcd-cluster");
+    let me = member_id(&urls, "etcd-cluster").get();
     let restore = Restore {
         snapshot: snapshot.to_owned(),
         data_dir: data_dir.to_owned(),

@@ -89,7 +89,7 @@ async fn snapshot_restore_keeps_v2_tree() {
     std::fs::write(&snapshot, bytes).expect("it is written");
     drop(server);
     let urls = vec!["http://127.0.0.1:2380".to_owned()];
-    let me = oxetcd_datadir::member_id(&urls, "restored");
+    let me = oxetcd_datadir::member_id(&urls, "restored").get();
     for backend in [None, Some("lmdb".to_owned())] {
         let data_dir = dir.path().join(format!("to-{backend:?}"));
         let restore = Restore {

@@ -4,7 +4,7 @@ use crate::{DENIED, JSON, auth::Caller, body, reply::V2Response};
 use http::{Method, header};
 use hyper::Request;
 use oxetcd_config::Url;
-use oxetcd_machine::Member;
+use oxetcd_machine::{Member, MemberId};
 use oxetcd_node::{Context, Error, Node};
 use serde::{Deserialize, Serialize};
 
@@ -79,7 +79,7 @@ fn get(member: &Node, rest: &str) -> V2Response {
         }
         "leader" => {
             let leader = member.progress().leader;
-            match members.into_iter().find(|member| member.id == leader) {
+            match members.into_iter().find(|member| Some(member.id) == leader) {
                 Some(leader) => V2Response::json(200, oxetcd_v2::to_json(&Listed::from(leader)) + "\n"),
                 None => V2Response::message(503, "During election"),
             }
@@ -101,7 +101,7 @@ async fn add(member: &Node, request: Request<body::Received>) -> V2Response {
     }
 }
 
-async fn remove(member: &Node, id: u64) -> V2Response {
+async fn remove(member: &Node, id: MemberId) -> V2Response {
     if member.cluster().is_removed(id) {
         return V2Response::message(410, &format!("Member permanently removed: {id:x}"));
     }
@@ -112,7 +112,7 @@ async fn remove(member: &Node, id: u64) -> V2Response {
     }
 }
 
-async fn update(member: &Node, id: u64, request: Request<body::Received>) -> V2Response {
+async fn update(member: &Node, id: MemberId, request: Request<body::Received>) -> V2Response {
     let urls = match peer_urls(request) {
         Ok(urls) => urls,
         Err(reply) => return reply,
@@ -149,11 +149,11 @@ fn peer_urls(request: Request<body::Received>) -> Result<Vec<String>, V2Response
     Ok(urls.iter().map(ToString::to_string).collect())
 }
 
-fn id(rest: &str) -> Result<u64, V2Response> {
+fn id(rest: &str) -> Result<MemberId, V2Response> {
     if rest.is_empty() {
         return Err(V2Response::text(405, "Method Not Allowed\n"));
     }
-    u64::from_str_radix(rest, 16).map_err(|_| unknown(rest))
+    MemberId::from_hex(rest).ok_or_else(|| unknown(rest))
 }
 
 fn bad_request(error: impl std::fmt::Display) -> V2Response {

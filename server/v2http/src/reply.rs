@@ -5,6 +5,7 @@ use bytes::Bytes;
 use http::{HeaderName, HeaderValue, Method, StatusCode};
 use http_body_util::Full;
 use hyper::Response;
+use oxetcd_machine::ClusterId;
 use oxetcd_node::Error;
 use oxetcd_v2::{Code, V2Error};
 use serde::Serialize;
@@ -63,7 +64,7 @@ impl V2Response {
     }
 
     /// Adds the cluster id header.
-    pub(super) fn of_cluster(self, id: u64) -> Self {
+    pub(super) fn of_cluster(self, id: ClusterId) -> Self {
         self.with("x-etcd-cluster-id", format_args!("{id:x}"))
     }
 

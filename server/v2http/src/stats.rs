@@ -64,10 +64,10 @@ pub(super) fn own(member: &Node) -> V2Response {
             .map(|member| member.name)
             .unwrap_or_default(),
         id: format!("{id:x}"),
-        state: if leader == id { "StateLeader" } else { "StateFollower" },
+        state: if leader == Some(id) { "StateLeader" } else { "StateFollower" },
         start_time: text(appends.began),
         leader_info: LeaderInfo {
-            leader: if leader == 0 { String::new() } else { format!("{:x}", leader) },
+            leader: leader.map(|leader| format!("{leader:x}")).unwrap_or_default(),
             uptime: GoDuration(i64::try_from(led_for.as_nanos()).unwrap_or(i64::MAX)).to_string(),
             start_time: text(SystemTime::now().checked_sub(led_for).unwrap_or(UNIX_EPOCH)),
         },
@@ -89,13 +89,13 @@ fn text(time: SystemTime) -> String {
 /// Latency and counters of each follower. Only the leader serves them.
 pub(super) fn leader(member: &Node) -> V2Response {
     let id = member.member_id();
-    if member.progress().leader != id {
+    if member.progress().leader != Some(id) {
         return V2Response::message(403, "not current leader");
     }
     let followers = member.cluster().members().into_iter().filter(|other| other.id != id);
     let mut entries: Vec<(String, String)> = followers
         .map(|other| {
-            let follower = member.metrics().appends.follower(other.id);
+            let follower = member.metrics().appends.follower(other.id.get());
             let minimum = follower.minimum_ms.map_or_else(|| NO_TIME.to_owned(), |ms| ms.to_string());
             let latency = format!(
                 "{{\"current\":{},\"average\":{},\"standardDeviation\":{},\"minimum\":{minimum},\"maximum\":{}}}",

@@ -72,7 +72,7 @@ impl MemberArchive {
         loop {
             timer.tick().await;
             // A barrier would fail, and count as a failed read.
-            if self.host.node().progress().leader == 0 {
+            if self.host.node().progress().leader.is_none() {
                 continue;
             }
             let confirm = self.archiver.begin_barrier();

@@ -10,11 +10,11 @@ pub(crate) struct MemberSource(pub(crate) Host);
 
 impl Source for MemberSource {
     fn cluster_id(&self) -> u64 {
-        self.0.node().cluster_id()
+        self.0.node().cluster_id().get()
     }
 
     fn is_leader(&self) -> bool {
-        self.0.leader().0 == self.0.node().member_id()
+        self.0.leader().0 == Some(self.0.node().member_id())
     }
 
     fn catch_up(&self) -> BoxFuture<'static, Option<u64>> {

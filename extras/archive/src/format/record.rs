@@ -1,7 +1,7 @@
 //! The records of a log segment, and positions in the log.
 
 use bytes::Bytes;
-use oxetcd_machine::{Member, MemberChange};
+use oxetcd_machine::{Member, MemberChange, MemberId};
 use prost::Message;
 
 /// A state of the cluster.
@@ -123,19 +123,28 @@ impl Change {
     pub(crate) fn new(change: Option<&MemberChange>, conf_state: &[u8]) -> Change {
         let only = |id| Member { id, ..Member::default() };
         let (kind, member) = match change.cloned() {
-            None => (REJECTED, only(0)),
+            None => (REJECTED, Member::default()),
             Some(MemberChange::Add(member)) => (ADD, member),
             Some(MemberChange::Promote(id)) => (PROMOTE, only(id)),
             Some(MemberChange::Update { id, peer_urls }) => (UPDATE, Member { peer_urls, ..only(id) }),
             Some(MemberChange::Remove(id)) => (REMOVE, only(id)),
         };
         let Member { id: member, peer_urls, is_learner, name, client_urls } = member;
-        Change { kind, member, peer_urls, is_learner, name, client_urls, conf_state: conf_state.to_vec() }
+        Change {
+            kind,
+            member: member.get(),
+            peer_urls,
+            is_learner,
+            name,
+            client_urls,
+            conf_state: conf_state.to_vec(),
+        }
     }
 
     /// The change; `None` if it was rejected.
     pub(crate) fn accepted(&self) -> Option<MemberChange> {
-        let Change { kind, member: id, peer_urls, is_learner, name, client_urls, .. } = self.clone();
+        let Change { kind, member, peer_urls, is_learner, name, client_urls, .. } = self.clone();
+        let id = MemberId::new(member);
         match kind {
             ADD => Some(MemberChange::Add(Member { id, peer_urls, is_learner, name, client_urls })),
             PROMOTE => Some(MemberChange::Promote(id)),

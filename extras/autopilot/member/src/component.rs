@@ -101,7 +101,7 @@ impl Autopilot {
         let cluster = self.host.node().cluster();
         let members = cluster.members().iter().map(listed).collect();
         let own = Running { members, ..Running::default() };
-        let id = self.host.node().member_id();
+        let id = self.host.node().member_id().get();
         let advertised = sorted(&self.config.cluster.advertise_peer);
         // Being dialed is not enough: peers without a leader also dial a moved member at its new, unlisted
         // URLs.

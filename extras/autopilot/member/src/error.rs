@@ -1,6 +1,7 @@
 //! Why autopilot keeps a member from starting, or stops it.
 
 use oxetcd_gotext::os::error_text;
+use oxetcd_machine::MemberId;
 use oxetcd_node::FatalError;
 use std::{io, path::PathBuf};
 
@@ -14,7 +15,7 @@ pub(crate) enum AutopilotError {
         "member {id:x} has been replaced, so this data dir is outdated. If that is unexpected, check that the right volume is \
          mounted: the newer data may be hidden below it"
     )]
-    Replaced { id: u64 },
+    Replaced { id: MemberId },
 }
 
 impl From<AutopilotError> for FatalError {

@@ -27,7 +27,7 @@ pub fn note_failure(config: &Config, error: &FatalError) -> bool {
         // Data that an operator has restored must not be replaced. A restore creates a directory without an
         // autopilot record, so the ids differ in that case.
         FatalError::Membership(MembershipError::DataLoss { id, kind: DataLoss::Restored }) => {
-            *id == record.id
+            id.get() == record.id
         }
         error if matches!(error.of_extra(), Some(AutopilotError::Replaced { .. })) => {
             record.has_applied = true;

@@ -164,11 +164,11 @@ pub fn opened(node: &OpenedNode) -> Result<(), FatalError> {
     let (member_id, cluster_id, members) = node.membership();
     let members: Vec<_> = members.iter().map(super::listed).collect();
     let old = files.load()?.unwrap_or_default();
-    let saved = files.save(&old.reopened(member_id, cluster_id, &members));
+    let saved = files.save(&old.reopened(member_id.get(), cluster_id.get(), &members));
     // A member must be able to start on a full disk, so that space can be freed. The failure is fatal
     // only if the old record would let this id start again after a loss of the WAL.
     if let Err(error) = &saved
-        && !old.could_start(member_id)
+        && !old.could_start(member_id.get())
     {
         tracing::warn!(%error, "continuing with an outdated file");
         return Ok(());

@@ -47,7 +47,8 @@ async fn has_successor(config: &Config, host: &Host, record: Record) -> bool {
     let (answers, _) = survey(host.peer_client(), &urls).await;
     let lists = answers.iter().filter_map(|answer| answer.report.running.as_ref());
     let current = lists.filter(|seen| {
-        seen.cluster_id == host.node().cluster_id() && seen.removed.contains(&host.node().member_id())
+        seen.cluster_id == host.node().cluster_id().get()
+            && seen.removed.contains(&host.node().member_id().get())
     });
     current
         .flat_map(|seen| &seen.members)

@@ -31,7 +31,7 @@ pub use waiting::{Outcome, PendingMember, joining};
 use files::MemberFiles;
 use oxetcd_autopilot::Listed;
 use oxetcd_config::{ClusterError, ClusterState, Config, Url};
-use oxetcd_machine::Member;
+use oxetcd_machine::{Member, MemberId};
 use std::time::{Duration, Instant};
 
 /// The route that returns a process's report. A POST of peer URLs asks for theirs to be fetched.
@@ -47,11 +47,11 @@ fn listed(member: &Member) -> Listed {
     peer_urls.sort();
     let name = member.name.clone();
     let has_served = !member.client_urls.is_empty();
-    Listed { id: member.id, name, peer_urls, is_learner: member.is_learner, has_served }
+    Listed { id: member.id.get(), name, peer_urls, is_learner: member.is_learner, has_served }
 }
 
 fn member(Listed { id, name, peer_urls, is_learner, .. }: Listed) -> Member {
-    Member { id, name, peer_urls, is_learner, client_urls: Vec::new() }
+    Member { id: MemberId::new(id), name, peer_urls, is_learner, client_urls: Vec::new() }
 }
 
 fn sorted(urls: &[Url]) -> Vec<String> {
@@ -75,7 +75,7 @@ fn initial_members(autopilot: &AutopilotConfig, config: &Config) -> Result<Vec<S
 }
 
 /// Logs and counts a completed action on member `id`.
-fn record_action(metrics: &AutopilotMetrics, action: &str, id: u64, reason: &str) {
+fn record_action(metrics: &AutopilotMetrics, action: &str, id: MemberId, reason: &str) {
     metrics.actions.with_label_values(&[action]).inc();
     tracing::info!(action, member = format!("{id:x}"), reason, "autopilot acted");
 }

@@ -10,7 +10,7 @@ use futures::future::join_all;
 use oxetcd_autopilot::{Action, Answer, Limits, NoPlace, Progress, Reconciler, Report, Round, Running};
 use oxetcd_config::{Config, Url};
 use oxetcd_hooks::Timer;
-use oxetcd_machine::MemberChange;
+use oxetcd_machine::{MemberChange, MemberId};
 use oxetcd_node::{Error, Host};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -27,7 +27,7 @@ impl Autopilot {
     /// This member's report.
     pub(crate) fn report(&self) -> Report {
         Report {
-            id: self.host.node().member_id(),
+            id: self.host.node().member_id().get(),
             name: self.config.member.name.clone(),
             peer_urls: sorted(&self.config.cluster.advertise_peer),
             token: self.config.cluster.token.clone(),
@@ -46,11 +46,11 @@ impl Autopilot {
         let progress = self.host.node().progress();
         let fitness = self.host.fitness();
         Running {
-            cluster_id: self.host.node().cluster_id(),
+            cluster_id: self.host.node().cluster_id().get(),
             members: machine.members().list().iter().map(listed).collect(),
-            removed: machine.members().removed(),
-            connected: self.host.connected(),
-            is_leader: progress.leader == self.host.node().member_id(),
+            removed: machine.members().removed().into_iter().map(MemberId::get).collect(),
+            connected: self.host.connected().into_iter().map(MemberId::get).collect(),
+            is_leader: progress.leader == Some(self.host.node().member_id()),
             may_change: may_change(&self.config, machine.auth().is_enabled()),
             hold: self.hold.lock().clone(),
             applied: progress.applied,
@@ -82,14 +82,14 @@ impl Autopilot {
             self.announce_move(&own).await;
             let mut hold = String::new();
             let mut no_place = None;
-            if leader == self.host.node().member_id() {
+            if leader == Some(self.host.node().member_id()) {
                 if std::mem::replace(&mut term, current_term) != current_term {
                     reconciler = Reconciler::new(limits);
                 }
                 urls.extend(self.report().urls().cloned());
                 let (answers, _) = survey(self.host.peer_client(), &urls).await;
                 let now = self.began.elapsed();
-                let id = self.host.node().member_id();
+                let id = self.host.node().member_id().get();
                 let progress = progress(&self.host).await;
                 let round = Round { now, id, own: &own, progress: &progress, answers: &answers };
                 let decided = reconciler.decide(&round);
@@ -100,9 +100,11 @@ impl Autopilot {
                     Ok(None) => {}
                     Err(cause) => hold = cause.to_string(),
                 }
-            } else if leader == 0 {
+            } else if leader.is_none() {
                 redirect(&self.host, &own, &survey(self.host.peer_client(), &urls).await.0);
-            } else if self.host.node().is_learner() {
+            } else if let Some(leader) = leader
+                && self.host.node().is_learner()
+            {
                 self.ask_leader(&own, leader).await;
             }
             self.metrics.lacks_peer_auth.set((!own.may_change).into());
@@ -113,8 +115,8 @@ impl Autopilot {
     }
 
     /// Finds out whether this learner can expect its promotion.
-    async fn ask_leader(&self, own: &Running, leader: u64) {
-        let urls = own.member(leader).into_iter().flat_map(|leader| leader.peer_urls.clone()).collect();
+    async fn ask_leader(&self, own: &Running, leader: MemberId) {
+        let urls = own.member(leader.get()).into_iter().flat_map(|leader| leader.peer_urls.clone()).collect();
         if let Some(answer) = survey(self.host.peer_client(), &urls).await.0.first() {
             self.leader_promotes.store(answer.report.promotes(), Ordering::Relaxed);
         }
@@ -122,8 +124,9 @@ impl Autopilot {
 
     /// Announces this member's advertised peer URLs to all other members, unless the member list has them.
     async fn announce_move(&self, own: &Running) {
+        let id = self.host.node().member_id().get();
         let own_urls = sorted(&self.config.cluster.advertise_peer);
-        if own.lists_at(self.host.node().member_id(), &own_urls) {
+        if own.lists_at(id, &own_urls) {
             self.answers_where_listed.store(false, Ordering::Relaxed);
         } else {
             let mut urls = BTreeSet::from_iter(seeds(&self.config).await.into_keys());
@@ -132,12 +135,8 @@ impl Autopilot {
             // The leader may be missing from this member's list.
             let (answers, _) = survey(self.host.peer_client(), &urls).await;
             let is_own = |answer: &Answer| {
-                let is_listed = own
-                    .member(self.host.node().member_id())
-                    .is_some_and(|its| its.peer_urls.contains(&answer.url));
-                is_listed
-                    && answer.report.id == self.host.node().member_id()
-                    && answer.report.peer_urls == own_urls
+                let is_listed = own.member(id).is_some_and(|its| its.peer_urls.contains(&answer.url));
+                is_listed && answer.report.id == id && answer.report.peer_urls == own_urls
             };
             self.answers_where_listed.store(answers.iter().any(is_own), Ordering::Relaxed);
             let urls: BTreeSet<&String> =
@@ -162,7 +161,7 @@ impl Autopilot {
                 return Ok(());
             }
             self.carry_out(action).await?;
-            record_action(&self.metrics, kind, id, &reason);
+            record_action(&self.metrics, kind, MemberId::new(id), &reason);
             Ok(())
         });
         let failed = acted.await.unwrap_or(Err(Error::Timeout)).err();
@@ -174,10 +173,10 @@ impl Autopilot {
     async fn carry_out(&self, action: Action) -> Result<(), Error> {
         let change = match action {
             Action::Add(learner) => MemberChange::Add(member(learner)),
-            Action::Promote(id) => MemberChange::Promote(id),
-            Action::Replace(id) | Action::RemoveSilent(id) => MemberChange::Remove(id),
-            Action::Move(id, peer_urls) => MemberChange::Update { id, peer_urls },
-            Action::Transfer(to, _) => return self.host.transfer_leadership(to).await,
+            Action::Promote(id) => MemberChange::Promote(MemberId::new(id)),
+            Action::Replace(id) | Action::RemoveSilent(id) => MemberChange::Remove(MemberId::new(id)),
+            Action::Move(id, peer_urls) => MemberChange::Update { id: MemberId::new(id), peer_urls },
+            Action::Transfer(to, _) => return self.host.transfer_leadership(MemberId::new(to)).await,
         };
         self.host.change_members(change).await
     }
@@ -207,7 +206,7 @@ fn may_change(config: &Config, has_users: bool) -> bool {
 async fn progress(host: &Host) -> BTreeMap<u64, Progress> {
     let members = host.node().cluster().replication().await.unwrap_or_default().progress.into_iter();
     let connected = host.connected();
-    let of = |id, matched| (id, Progress { matched, is_connected: connected.contains(&id) });
+    let of = |id: MemberId, matched| (id.get(), Progress { matched, is_connected: connected.contains(&id) });
     members.map(|member| of(member.id, member.matched)).collect()
 }
 
@@ -216,7 +215,7 @@ async fn progress(host: &Host) -> BTreeMap<u64, Progress> {
 fn redirect(host: &Host, own: &Running, answers: &[Answer]) {
     for Answer { report, .. } in answers.iter().filter(|answer| answer.is_direct()) {
         let is_member = report.running.as_ref().is_some_and(|seen| seen.cluster_id == own.cluster_id);
-        if is_member && !host.connected().contains(&report.id) {
+        if is_member && !host.connected().contains(&MemberId::new(report.id)) {
             host.node().cluster().transport().update(report.id, &report.peer_urls);
         }
     }

@@ -8,6 +8,7 @@ use oxetcd_api::internal::limits;
 use oxetcd_autopilot::{Answer, Report, Running};
 use oxetcd_config::Config;
 use oxetcd_dns::{Resolver, service};
+use oxetcd_machine::ClusterId;
 use oxetcd_node::joining::{PeerClient, PeerRequest, parse_list};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -61,7 +62,7 @@ async fn ask(client: &PeerClient, url: &str) -> Result<Report, Box<dyn std::erro
         StatusCode::NOT_FOUND => {
             let list = parse_list(&client.ask(url, &get("/members")).await?)?;
             let members = list.members.iter().map(listed).collect();
-            let running = Some(Running { cluster_id: list.cluster_id, members, ..Running::default() });
+            let running = Some(Running { cluster_id: list.cluster_id.get(), members, ..Running::default() });
             Ok(Report { running, ..Report::default() })
         }
         status => Err(format!("{status}: {}", reply.text()).into()),
@@ -70,7 +71,7 @@ async fn ask(client: &PeerClient, url: &str) -> Result<Report, Box<dyn std::erro
 
 /// Asks the member at `url` to fetch this process's report. The request is repeated in every round, so a
 /// failure is ignored.
-pub(super) async fn call(client: &PeerClient, url: &str, cluster_id: u64, own_urls: &[String]) {
+pub(super) async fn call(client: &PeerClient, url: &str, cluster_id: ClusterId, own_urls: &[String]) {
     let request = PeerRequest::post(PATH, "text/plain", own_urls.join(","));
     let _ = client.ask(url, &request.within_cluster(cluster_id).within(TIMEOUT)).await;
 }

@@ -11,6 +11,7 @@ use crate::{AutopilotConfig, AutopilotMetrics, PATH, error::AutopilotError};
 use http::{HeaderMap, StatusCode};
 use oxetcd_autopilot::{Contacts, Identity, Joiner, PeerFinder, Record, Step, Stranger, Wait};
 use oxetcd_config::Config;
+use oxetcd_machine::{ClusterId, MemberId};
 use oxetcd_node::{
     FatalError, MembershipError,
     joining::{Joining, PeerClient, ask_for_lists, check_versions, earlier_data, inherit_origin},
@@ -54,8 +55,8 @@ pub enum Outcome {
 pub fn joining(config: &Config) -> Result<Option<Joining>, FatalError> {
     let seat = MemberFiles::of(config).load()?.and_then(|record| record.seat);
     Ok(seat.map(|seat| Joining {
-        member_id: seat.id,
-        cluster_id: seat.cluster_id,
+        member_id: MemberId::new(seat.id),
+        cluster_id: ClusterId::new(seat.cluster_id),
         members: seat.members.into_iter().map(member).collect(),
         is_initial_member: seat.is_initial_member,
     }))
@@ -87,7 +88,7 @@ impl PendingMember {
             peer_urls: sorted(&config.cluster.advertise_peer),
             token: config.cluster.token.clone(),
             founders,
-            cluster_id_of: oxetcd_datadir::cluster_id,
+            cluster_id_of,
         };
         let missing =
             || format!("there is a database, but no write-ahead log in {}", files.wal_dir.display());
@@ -152,7 +153,7 @@ impl PendingMember {
                 Step::Apply { url, wait } => {
                     let record = self.record();
                     self.files.save(&record)?;
-                    call(client, &url, record.cluster_id, &self.identity.peer_urls).await;
+                    call(client, &url, ClusterId::new(record.cluster_id), &self.identity.peer_urls).await;
                     wait
                 }
                 Step::Start => return self.start(config, client).await.map(|()| Outcome::Open),
@@ -168,7 +169,7 @@ impl PendingMember {
         let record = self.record();
         let members = record.seat.iter().flat_map(|seat| seat.members.iter().cloned().map(member));
         let members: Vec<_> = members.collect();
-        let own = members.iter().find(|member| member.id == record.id).cloned().unwrap_or_default();
+        let own = members.iter().find(|member| member.id.get() == record.id).cloned().unwrap_or_default();
         if own.name.is_empty() {
             check_versions(client, &members, own.id, config.raft.request_timeout()).await?;
         }
@@ -179,7 +180,7 @@ impl PendingMember {
             let others = members.iter().filter(|member| member.id != own.id);
             let urls: Vec<String> = others.flat_map(|member| member.peer_urls.clone()).collect();
             let lists = ask_for_lists(client, &urls, config.raft.request_timeout()).await;
-            if !lists.iter().any(|list| list.cluster_id == seat.cluster_id) {
+            if !lists.iter().any(|list| list.cluster_id.get() == seat.cluster_id) {
                 return Err(MembershipError::EmptyBesideData(evidence).into());
             }
         }
@@ -217,6 +218,11 @@ impl PendingMember {
         }
         .into()
     }
+}
+
+fn cluster_id_of(member_ids: &[u64]) -> u64 {
+    let member_ids: Vec<MemberId> = member_ids.iter().copied().map(MemberId::new).collect();
+    oxetcd_datadir::cluster_id(&member_ids).get()
 }
 
 fn fresh_id() -> u64 {

@@ -18,7 +18,7 @@ use oxetcd_config::{ClusterState, Config};
 use oxetcd_datadir::Marker;
 use oxetcd_datastore::{Batch, Entry, Evidence, LogStore, Severity, Stop, StoreError};
 use oxetcd_fs::make_dir;
-use oxetcd_machine::{Machine, meta::Applied};
+use oxetcd_machine::{ClusterId, Machine, MemberId, meta::Applied};
 use oxetcd_mvcc::Compaction;
 use oxetcd_node::{
     FatalError, MembershipError, MemoryBudget,
@@ -37,8 +37,8 @@ const KINE_KEYS: &str = "the database holds keys in kine's table, which the clus
 
 /// A member whose state is loaded as of the last flush.
 pub(crate) struct Loaded {
-    pub(crate) member_id: u64,
-    pub(crate) cluster_id: u64,
+    pub(crate) member_id: MemberId,
+    pub(crate) cluster_id: ClusterId,
     pub(crate) machine: Machine,
     pub(crate) compaction: Option<Compaction>,
     pub(crate) engine: Arc<CachedEngine>,
@@ -48,7 +48,7 @@ pub(crate) struct Loaded {
 }
 
 struct Connected {
-    cluster_id: u64,
+    cluster_id: ClusterId,
     /// Two sets of connections to the log, because each belongs to the runtime that first uses it.
     logs: [Arc<dyn LogStore>; 2],
     records: Arc<dyn RecordStore>,
@@ -256,7 +256,7 @@ async fn connect(datastore: &DatastoreConfig, config: &Config) -> Result<Connect
     };
     note_datastore(config, &settings.to_string());
     Ok(Connected {
-        cluster_id: database.cluster_id(),
+        cluster_id: ClusterId::new(database.cluster_id()),
         logs: [database.log(), database.log()],
         records: database.records(),
     })

@@ -31,7 +31,11 @@ pub async fn open(datastore: DatastoreConfig, config: Config) -> Result<OpenedLo
         let _closing = closing;
         let raft = &config.raft;
         let settings = oxetcd_datastore::Config {
-            member: Leader { id, peer_urls: config.cluster.sorted_peer_urls(), timeout_ms: raft.election_ms },
+            member: Leader {
+                id: id.get(),
+                peer_urls: config.cluster.sorted_peer_urls(),
+                timeout_ms: raft.election_ms,
+            },
             heartbeat: Duration::from_millis(raft.heartbeat_ms),
             request_timeout: raft.request_timeout(),
             applied: member.applied(),

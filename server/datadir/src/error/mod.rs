@@ -7,6 +7,7 @@ pub use migrate::MigrateError;
 use oxetcd_consensus::{SnapError, WalError};
 use oxetcd_fs::ReplaceError;
 use oxetcd_gotext::os::error_text;
+use oxetcd_machine::ClusterId;
 use oxetcd_storage::Error as StorageError;
 use oxetcd_storage_bolt::{Error as BoltError, ExportError};
 use oxetcd_v2::DecodeError as V2Error;
@@ -350,7 +351,7 @@ pub enum DatadirError {
         /// Their data directories.
         data_dirs: [PathBuf; 2],
         /// Their cluster ids.
-        cluster_ids: [u64; 2],
+        cluster_ids: [ClusterId; 2],
     },
     /// The engine failed.
     #[error(transparent)]

@@ -1,7 +1,7 @@
 //! Membership changes as log entries, in etcd's encoding.
 
 use oxetcd_consensus::raftpb::{ConfChange, ConfChangeType, Entry};
-use oxetcd_machine::{Member, MemberChange};
+use oxetcd_machine::{Member, MemberChange, MemberId};
 use prost::Message;
 use serde::{Deserialize, Serialize};
 
@@ -16,7 +16,7 @@ pub enum InvalidChange {
     Context(#[from] serde_json::Error),
     /// The message and its context name different members.
     #[error("it names member {0:x} and member {1:x}")]
-    MemberMismatch(u64, u64),
+    MemberMismatch(MemberId, MemberId),
 }
 
 /// The JSON context of a membership change: a member, and whether the change promotes it.
@@ -52,7 +52,7 @@ pub fn encode_change(id: u64, change: MemberChange) -> ConfChange {
     ConfChange {
         id: Some(id),
         r#type: Some(kind.into()),
-        node_id: Some(node_id),
+        node_id: Some(node_id.get()),
         context: Some(context).filter(|context| !context.is_empty()).map(Into::into),
     }
 }
@@ -63,7 +63,7 @@ pub fn encode_change(id: u64, change: MemberChange) -> ConfChange {
 /// When the entry is not a valid change.
 pub fn decode_change(entry: &Entry) -> Result<(ConfChange, MemberChange), InvalidChange> {
     let raft = ConfChange::decode(entry.data.clone().unwrap_or_default())?;
-    let id = raft.node_id();
+    let id = MemberId::new(raft.node_id());
     if raft.r#type() == ConfChangeType::ConfChangeRemoveNode {
         return Ok((raft, MemberChange::Remove(id)));
     }

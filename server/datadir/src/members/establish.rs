@@ -17,7 +17,7 @@
 use super::{EstablishError, Membership, RaftFiles, Refusal, Replayed, Roles, replay::BOOTSTRAP_TERM};
 use crate::encode_state;
 use oxetcd_machine::{
-    Member, Members, V2Records,
+    Member, MemberId, Members, V2Records,
     meta::{self, Applied},
 };
 use oxetcd_storage::{Buffer, Table};
@@ -36,10 +36,10 @@ pub(crate) const BACKUP_PEER_URL: &str = "http://use-flag--force-new-cluster:208
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Occasion {
     /// The startup of the member with this id.
-    Start(u64),
+    Start(MemberId),
     /// A startup with `--force-new-cluster`. The other members are gone, so the member list settles a
     /// mismatch.
-    ForcedStart(u64),
+    ForcedStart(MemberId),
     /// A leader's snapshot. Raft has already adopted its configuration, so a mismatch is kept, for the caller
     /// to report.
     Snapshot,
@@ -122,7 +122,7 @@ pub fn establish(
 /// Whether the directory of member `id`, whose database lists `members`, comes from the `backup` command of
 /// etcd 3.5. That command replaces all members by a placeholder with a new id, and removes the membership
 /// changes from the log. The WAL keeps the old id, so only a forced startup makes this member part of it.
-pub fn is_etcd_backup<'a>(members: impl IntoIterator<Item = &'a Member>, id: u64) -> bool {
+pub fn is_etcd_backup<'a>(members: impl IntoIterator<Item = &'a Member>, id: MemberId) -> bool {
     let members = Vec::from_iter(members);
     matches!(members[..], [only] if only.id != id && only.peer_urls == [BACKUP_PEER_URL])
 }
@@ -259,7 +259,7 @@ fn release(buffer: &Buffer) -> Result<Release, EstablishError> {
 /// Finds a member whose role depends on which patch release of etcd 3.5 ran. Early releases list a learner as
 /// a voter once its URLs are updated, and then refuse to promote it, while raft keeps it a learner. There is
 /// no doubt if the database lists the member as a learner with the new URLs, as only later releases do.
-fn doubtful_learner(replayed: &Replayed, listed: &Membership) -> Option<u64> {
+fn doubtful_learner(replayed: &Replayed, listed: &Membership) -> Option<MemberId> {
     let mut updated = replayed.updated_learners.iter().filter_map(|id| replayed.membership.members.get(id));
     let is_confirmed = |member: &Member| {
         listed

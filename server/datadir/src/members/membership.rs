@@ -3,7 +3,7 @@
 use super::EstablishError;
 use crate::decode_conf_state;
 use oxetcd_consensus::raftpb::ConfState;
-use oxetcd_machine::{Member, MemberChange, MemberSet, Members, meta};
+use oxetcd_machine::{Member, MemberChange, MemberId, MemberSet, Members, meta};
 use oxetcd_storage::Buffer;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -14,23 +14,23 @@ use std::{
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Roles {
     /// The voters.
-    pub voters: BTreeSet<u64>,
+    pub voters: BTreeSet<MemberId>,
     /// The learners.
-    pub learners: BTreeSet<u64>,
+    pub learners: BTreeSet<MemberId>,
 }
 
 impl Roles {
     /// The roles in a raft configuration. etcd never uses joint consensus.
     pub fn of(state: &ConfState) -> Self {
         Roles {
-            voters: state.voters.iter().copied().collect(),
-            learners: state.learners.iter().copied().collect(),
+            voters: state.voters.iter().copied().map(MemberId::new).collect(),
+            learners: state.learners.iter().copied().map(MemberId::new).collect(),
         }
     }
 
     /// As a raft configuration.
     pub fn to_conf_state(&self) -> ConfState {
-        let ids = |ids: &BTreeSet<u64>| ids.iter().copied().collect();
+        let ids = |ids: &BTreeSet<MemberId>| ids.iter().map(|id| id.get()).collect();
         ConfState {
             voters: ids(&self.voters),
             learners: ids(&self.learners),
@@ -40,16 +40,16 @@ impl Roles {
     }
 
     /// Whether `id` is a voter or a learner.
-    pub fn has(&self, id: u64) -> bool {
+    pub fn has(&self, id: MemberId) -> bool {
         self.voters.contains(&id) || self.learners.contains(&id)
     }
 
-    fn set(&mut self, id: u64, is_learner: bool) {
+    fn set(&mut self, id: MemberId, is_learner: bool) {
         self.remove(id);
         if is_learner { &mut self.learners } else { &mut self.voters }.insert(id);
     }
 
-    fn remove(&mut self, id: u64) {
+    fn remove(&mut self, id: MemberId) {
         self.voters.remove(&id);
         self.learners.remove(&id);
     }
@@ -66,7 +66,7 @@ impl fmt::Display for Roles {
     }
 }
 
-pub(super) fn hex(ids: impl IntoIterator<Item = u64>) -> String {
+pub(super) fn hex(ids: impl IntoIterator<Item = MemberId>) -> String {
     ids.into_iter().map(|id| format!("{id:x}")).collect::<Vec<_>>().join(", ")
 }
 
@@ -74,9 +74,9 @@ pub(super) fn hex(ids: impl IntoIterator<Item = u64>) -> String {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Membership {
     /// The member list, by id.
-    pub members: BTreeMap<u64, Member>,
+    pub members: BTreeMap<MemberId, Member>,
     /// The ids of removed members.
-    pub removed: BTreeSet<u64>,
+    pub removed: BTreeSet<MemberId>,
     /// Raft's configuration.
     pub raft: Roles,
 }
@@ -116,7 +116,7 @@ impl Membership {
     }
 
     /// Whether `id` is or was a member.
-    pub fn knows(&self, id: u64) -> bool {
+    pub fn knows(&self, id: MemberId) -> bool {
         self.members.contains_key(&id) || self.removed.contains(&id)
     }
 

@@ -2,6 +2,7 @@
 
 use super::Mismatch;
 use crate::DatadirError;
+use oxetcd_machine::MemberId;
 
 /// Why the membership cannot be established.
 #[derive(Debug, thiserror::Error)]
@@ -34,7 +35,7 @@ pub enum Refusal {
         "member {0:x} got new peer URLs as a learner, and releases of etcd 3.5 disagree on its role since. Start etcd on this data dir \
          again, and {SNAPSHOTS}"
     )]
-    UpdatedLearner(u64),
+    UpdatedLearner(MemberId),
     /// No snapshot file gives the v2 store.
     #[error(
         "etcd 3.5 keeps its members and v2 keys in the .snap files, and none that the log continues is usable: {0}. Put the file \

@@ -9,7 +9,7 @@ use oxetcd_consensus::{
     raftpb::{Entry, EntryType},
     walpb,
 };
-use oxetcd_machine::{MemberChange, V2Change, cluster_change, v2_counts, v2_replay, v2_request};
+use oxetcd_machine::{MemberChange, MemberId, V2Change, cluster_change, v2_counts, v2_replay, v2_request};
 use oxetcd_v2::Tree;
 use std::{collections::BTreeSet, path::Path, sync::Arc};
 
@@ -41,9 +41,9 @@ pub(crate) struct Replayed {
     pub(super) has_changed: bool,
     /// The members whose last start since that snapshot published their name in a v3 request. etcd 3.5 and
     /// older use a v2 request.
-    pub(super) newer_than_3_5: BTreeSet<u64>,
+    pub(super) newer_than_3_5: BTreeSet<MemberId>,
     /// The members that got new peer URLs while they were learners.
-    pub(super) updated_learners: BTreeSet<u64>,
+    pub(super) updated_learners: BTreeSet<MemberId>,
 }
 
 impl RaftFiles<'_> {

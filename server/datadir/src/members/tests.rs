@@ -14,18 +14,18 @@ use oxetcd_consensus::{
 use oxetcd_machine::{
     Member,
     MemberChange::{self, Add, Promote, Remove, Update},
-    Members, V2Records,
+    MemberId, Members, V2Records,
     meta::{self, Applied},
 };
 use oxetcd_storage::{Buffer, Memory, Table};
 use oxetcd_v2::{Expiry, Tree};
 use prost::Message;
-use std::{path::PathBuf, sync::Arc};
+use std::{collections::BTreeSet, path::PathBuf, sync::Arc};
 
 const TERM: u64 = 2;
 
 fn voter(id: u64) -> Member {
-    Member { id, peer_urls: vec![format!("http://m{id}")], ..Member::default() }
+    Member { id: MemberId::new(id), peer_urls: vec![format!("http://m{id}")], ..Member::default() }
 }
 
 fn learner(id: u64) -> Member {
@@ -36,14 +36,18 @@ fn voters(ids: &[u64]) -> Vec<Member> {
     ids.iter().copied().map(voter).collect()
 }
 
+fn ids(numbers: &[u64]) -> BTreeSet<MemberId> {
+    numbers.iter().copied().map(MemberId::new).collect()
+}
+
 fn roles(voters: &[u64], learners: &[u64]) -> Roles {
-    Roles { voters: voters.iter().copied().collect(), learners: learners.iter().copied().collect() }
+    Roles { voters: ids(voters), learners: ids(learners) }
 }
 
 fn list_into(buffer: &Buffer, members: Vec<Member>, removed: &[u64]) -> Members {
     let stored = Members::open(buffer).unwrap();
     let members = members.into_iter().map(|member| (member.id, member)).collect();
-    stored.replace(&buffer.begin(), members, removed.iter().copied().collect());
+    stored.replace(&buffer.begin(), members, ids(removed));
     stored
 }
 
@@ -152,11 +156,11 @@ impl Dir {
     }
 
     fn start(&mut self) -> Membership {
-        self.establish(Occasion::Start(1)).unwrap().membership
+        self.establish(Occasion::Start(MemberId::new(1))).unwrap().membership
     }
 
     fn refusal(&mut self) -> String {
-        match self.establish(Occasion::Start(1)) {
+        match self.establish(Occasion::Start(MemberId::new(1))) {
             Err(EstablishError::Refused(refusal)) => refusal.to_string(),
             other => panic!("not refused: {other:?}"),
         }
@@ -170,7 +174,7 @@ impl Dir {
 
 fn assert_members(found: &Membership, members: &[Member], removed: &[u64]) {
     assert_eq!(found.members.values().cloned().collect::<Vec<_>>(), members);
-    assert_eq!(found.removed.iter().copied().collect::<Vec<_>>(), removed);
+    assert_eq!(found.removed, ids(removed));
     assert_eq!(found.mismatch(), None);
 }
 
@@ -187,7 +191,12 @@ fn conf_state_key_is_ignored_for_all_etcd_releases() {
 fn under_3_5_the_v2_store_and_the_log_replace_the_member_tables() {
     let mut dir = Dir::of(&[1, 2, 5]);
     let moved = vec!["http://new".to_owned()];
-    dir.log([Add(learner(3)), Promote(3), Update { id: 2, peer_urls: moved.clone() }, Remove(5)]);
+    dir.log([
+        Add(learner(3)),
+        Promote(MemberId::new(3)),
+        Update { id: MemberId::new(2), peer_urls: moved.clone() },
+        Remove(MemberId::new(5)),
+    ]);
     dir.put("/0/members/1/attributes", r#"{"name":"one","clientURLs":["http://client"]}"#);
     dir.tables(vec![voter(1), voter(2), learner(3), voter(9)], &[2, 5], &roles(&[9], &[]))
         .written_by_etcd("3.5.0");
@@ -208,7 +217,12 @@ fn a_storage_version_from_a_newer_backup_does_not_hide_3_5() {
 fn replay_rejects_previously_rejected_conf_changes() {
     for version in ["3.5.0", "3.6.0"] {
         let mut dir = Dir::of(&[1, 2]);
-        dir.log([Add(Member { id: 7, ..voter(2) }), Promote(8), Remove(2), Add(voter(2))]);
+        dir.log([
+            Add(Member { id: MemberId::new(7), ..voter(2) }),
+            Promote(MemberId::new(8)),
+            Remove(MemberId::new(2)),
+            Add(voter(2)),
+        ]);
         // The limit was two learners, as only the database shows.
         dir.log([Add(learner(3)), Add(learner(4)), Add(learner(5))]);
         let members = vec![voter(1), learner(3), learner(4)];
@@ -237,7 +251,7 @@ fn under_3_6_lost_promotions_are_repaired_and_extra_members_refused() {
     // A leader's snapshot cannot be refused, and a forced start removes all others anyway.
     assert_eq!(surplus().establish(Occasion::Snapshot).unwrap().membership.raft, roles(&[1, 2], &[]));
     assert_eq!(
-        surplus().establish(Occasion::ForcedStart(1)).unwrap().membership.raft,
+        surplus().establish(Occasion::ForcedStart(MemberId::new(1))).unwrap().membership.raft,
         roles(&[1, 2, 0xab], &[])
     );
 }
@@ -262,7 +276,7 @@ fn a_learner_with_new_urls_is_taken_over_only_if_its_role_is_certain() {
     let moved = Member { peer_urls: vec!["http://new".to_owned()], ..learner(2) };
     let with_stored = |stored: Member| {
         let mut dir = Dir::of(&[1]);
-        dir.log([Add(learner(2)), Update { id: 2, peer_urls: moved.peer_urls.clone() }]);
+        dir.log([Add(learner(2)), Update { id: MemberId::new(2), peer_urls: moved.peer_urls.clone() }]);
         dir.tables(vec![voter(1), stored], &[], &Roles::default()).written_by_etcd("3.5.0");
         dir
     };
@@ -346,7 +360,7 @@ fn v2_keys_that_only_the_database_has_are_dropped_with_a_warning() {
         }
         V2Records::replace(&dir.database, &mut tree).unwrap();
         dir.tables(voters(&[1]), &[], &roles(&[1], &[])).written_by_etcd(version);
-        let warnings = dir.establish(Occasion::Start(1)).unwrap().warnings.concat();
+        let warnings = dir.establish(Occasion::Start(MemberId::new(1))).unwrap().warnings.concat();
         let has_warned = warnings.contains("v2 keys (2)") && warnings.contains("oxetcd's etcdutl");
         assert_eq!(has_warned, !is_in_snapshot, "{warnings}");
     }
@@ -368,7 +382,7 @@ fn after_repair(stored: &[u64], changes: &[MemberChange]) -> Vec<u64> {
     dir.log(changes.iter().cloned());
     dir.snapshot(voters(&[1, 2, 3]), &roles(stored, &[]), &Tree::default());
     dir.tables(voters(&[1, 2, 3]), &[], &roles(stored, &[]));
-    dir.start().raft.voters.into_iter().collect()
+    dir.start().raft.voters.into_iter().map(MemberId::get).collect()
 }
 
 #[test]
@@ -378,7 +392,7 @@ fn conf_state_is_repaired_only_if_no_minority_could_have_committed() {
     }
     assert_eq!(after_repair(&[1], &[]), [1]);
     // Earlier quorums are unknown after a change.
-    assert_eq!(after_repair(&[1, 2, 9], &[Add(voter(4)), Remove(4)]), [1, 2, 9]);
+    assert_eq!(after_repair(&[1, 2, 9], &[Add(voter(4)), Remove(MemberId::new(4))]), [1, 2, 9]);
 }
 
 #[test]
@@ -403,10 +417,10 @@ fn repair_requests_snapshot_on_each_start_until_saved() {
     dir.snapshot(voters(&[1]), &roles(&[9], &[]), &Tree::default());
     dir.tables(voters(&[1]), &[], &roles(&[9], &[]));
     for warnings in [1, 0] {
-        let found = dir.establish(Occasion::Start(1)).unwrap();
+        let found = dir.establish(Occasion::Start(MemberId::new(1))).unwrap();
         assert_eq!((found.is_snapshot_outdated, found.warnings.len()), (true, warnings));
     }
     let mut other = Dir::of(&[1]);
     other.tables(voters(&[1]), &[], &roles(&[1], &[]));
-    assert!(!other.establish(Occasion::Start(1)).unwrap().is_snapshot_outdated);
+    assert!(!other.establish(Occasion::Start(MemberId::new(1))).unwrap().is_snapshot_outdated);
 }

@@ -69,7 +69,7 @@ fn save(tables: &Tables, path: &Path) {
 
 fn restore(dir: &Path, backend: Option<&str>) -> Restore {
     let urls = vec!["http://127.0.0.1:2380".to_owned()];
-    let me = member_id(&urls, "token");
+    let me = member_id(&urls, "token").get();
     Restore {
         snapshot: dir.join("snapshot.db"),
         data_dir: dir.join("data"),

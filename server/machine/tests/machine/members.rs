@@ -1,11 +1,15 @@
 //! The rules for changing the members, against a small model, and the list beside the member set.
 
-use oxetcd_machine::{Machine, Member, MemberChange, MemberRefusal, MemberSet, meta::Applied};
+use oxetcd_machine::{Machine, Member, MemberChange, MemberId, MemberRefusal, MemberSet, meta::Applied};
 use oxetcd_storage::{Buffer, Memory};
 use proptest::prelude::*;
 use std::{collections::BTreeSet, sync::Arc};
 
 const MAX_LEARNERS: usize = 1;
+
+fn id() -> impl Strategy<Value = MemberId> {
+    (1..6u64).prop_map(MemberId::new)
+}
 
 fn url(number: u8) -> String {
     format!("http://m{number}:2380")
@@ -14,12 +18,12 @@ fn url(number: u8) -> String {
 pub(crate) fn change() -> impl Strategy<Value = MemberChange> {
     let urls = || proptest::collection::vec((0..5u8).prop_map(url), 1..3);
     prop_oneof![
-        3 => (1..6u64, urls(), any::<bool>()).prop_map(|(id, peer_urls, is_learner)| {
+        3 => (id(), urls(), any::<bool>()).prop_map(|(id, peer_urls, is_learner)| {
             MemberChange::Add(Member { id, peer_urls, is_learner, ..Member::default() })
         }),
-        1 => (1..6u64).prop_map(MemberChange::Promote),
-        1 => (1..6u64, urls()).prop_map(|(id, peer_urls)| MemberChange::Update { id, peer_urls }),
-        1 => (1..6u64).prop_map(MemberChange::Remove),
+        1 => id().prop_map(MemberChange::Promote),
+        1 => (id(), urls()).prop_map(|(id, peer_urls)| MemberChange::Update { id, peer_urls }),
+        1 => id().prop_map(MemberChange::Remove),
     ]
 }
 
@@ -27,14 +31,14 @@ pub(crate) fn change() -> impl Strategy<Value = MemberChange> {
 #[derive(Default)]
 struct Model {
     members: Vec<Member>,
-    removed: BTreeSet<u64>,
+    removed: BTreeSet<MemberId>,
 }
 
 impl Model {
     fn make(&mut self, change: &MemberChange) -> Result<(), MemberRefusal> {
         let id = change.id();
         let place = self.members.iter().position(|member| member.id == id);
-        let taken = |urls: &Vec<String>, but: Option<u64>| {
+        let taken = |urls: &Vec<String>, but: Option<MemberId>| {
             self.members
                 .iter()
                 .filter(|m| Some(m.id) != but)

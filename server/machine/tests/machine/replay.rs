@@ -7,7 +7,7 @@ use oxetcd_api::etcdserverpb::{
     LeaseRevokeRequest, PutRequest, RequestHeader, RequestOp, TxnRequest, request_op::Request,
 };
 use oxetcd_lease::LeaseConfig;
-use oxetcd_machine::{ApplyError, Machine, Member, MemberChange, Response, meta::Applied};
+use oxetcd_machine::{ApplyError, Machine, Member, MemberChange, MemberId, Response, meta::Applied};
 use oxetcd_storage::{Buffer, Durability, Engine, Memory};
 use proptest::prelude::*;
 use prost::Message;
@@ -183,9 +183,10 @@ fn undecodable_entry_stops_the_member() {
 #[test]
 fn membership_changes_advance_the_v2_index_in_their_own_step() {
     let engine: Arc<dyn Engine> = Arc::new(Memory::new());
-    let add = MemberChange::Add(Member { id: 1, is_learner: true, ..Member::default() });
+    let add = MemberChange::Add(Member { id: MemberId::new(1), is_learner: true, ..Member::default() });
     // etcd also creates a node for a removed member.
-    let changes = [(add, 1), (MemberChange::Promote(1), 2), (MemberChange::Remove(1), 4)];
+    let changes =
+        [(add, 1), (MemberChange::Promote(MemberId::new(1)), 2), (MemberChange::Remove(MemberId::new(1)), 4)];
     for (index, (change, v2_index)) in (1..).zip(changes) {
         let machine = open(&engine);
         machine.begin(1).apply_conf_change(Applied { index, term: 1 }, Some(change), b"{}".to_vec());

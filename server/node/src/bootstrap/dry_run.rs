@@ -14,7 +14,7 @@ use oxetcd_api::etcdserverpb::Metadata;
 use oxetcd_config::Config;
 use oxetcd_consensus::{OsDisk, RestoredLog, Wal, internal::WalEntries};
 use oxetcd_datadir::{Database, EngineDir, Offline};
-use oxetcd_machine::{Member, meta};
+use oxetcd_machine::{Member, MemberId, meta};
 use oxetcd_storage::{Buffer, Memory, Table};
 use prost::Message;
 use std::{path::PathBuf, sync::Arc, time::Duration};
@@ -31,7 +31,7 @@ pub(crate) struct DryRun {
 /// The result of a dry run that has not failed.
 pub(crate) enum DryRunOutcome {
     /// The files were accepted. `buffer` holds the corrected records, and cannot be committed.
-    Passed { id: u64, members: Vec<Member>, buffer: Arc<Buffer> },
+    Passed { id: MemberId, members: Vec<Member>, buffer: Arc<Buffer> },
     /// There are no data yet.
     Empty,
     /// Nothing is known, because a start must write first: it opens another engine than bolt, or installs a
@@ -107,8 +107,8 @@ impl DryRun {
             // The mark makes `establish` treat the data as etcd's.
             buffer.begin().put(Table::Meta, meta::V2_STALE, "");
         }
-        let established = self.start.establish(&buffer, &log, &entries, metadata.node_id())?;
+        let established = self.start.establish(&buffer, &log, &entries, MemberId::new(metadata.node_id()))?;
         let members = established.membership.members.into_values().collect();
-        Ok(DryRunOutcome::Passed { id: metadata.node_id(), members, buffer: Arc::new(buffer) })
+        Ok(DryRunOutcome::Passed { id: MemberId::new(metadata.node_id()), members, buffer: Arc::new(buffer) })
     }
 }

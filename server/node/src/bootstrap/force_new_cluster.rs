@@ -17,7 +17,7 @@ use oxetcd_consensus::raftpb::{Entry, EntryType};
 use oxetcd_datadir::{Marker, members::Membership};
 use oxetcd_fs::DataDir;
 use oxetcd_gate::boot::{self, ForceFlag, Start};
-use oxetcd_machine::{Member, MemberChange};
+use oxetcd_machine::{ClusterId, Member, MemberChange, MemberId};
 use prost::Message;
 use std::{collections::BTreeSet, ops::RangeInclusive};
 
@@ -27,8 +27,8 @@ const DEFAULT_PEER_URL: &str = "http://localhost:2380";
 /// This member's id, and its cluster's.
 #[derive(Clone, Copy)]
 pub(crate) struct Ids {
-    pub(crate) member: u64,
-    pub(crate) cluster: u64,
+    pub(crate) member: MemberId,
+    pub(crate) cluster: ClusterId,
 }
 
 /// The evidence that distinguishes a forgotten `--force-new-cluster` from an intended one.
@@ -126,7 +126,7 @@ pub(super) fn run(
     });
     let peers: Vec<_> = members().map(markers::peer).collect();
     let facts = boot::Log {
-        id,
+        id: id.get(),
         snapshot_index: log.restored.snapshot_index,
         last_index: log.last_index(),
         term_at: &|index| log.entries.term(index),
@@ -266,7 +266,7 @@ fn rewrite(log: &mut Log, pending_change: Option<u64>, membership: &Membership) 
 
 /// The changes that make member `me` the only member. It becomes a voter first, because a cluster must always
 /// have one.
-fn changes_to_leave_only(me: u64, membership: &Membership) -> Vec<MemberChange> {
+fn changes_to_leave_only(me: MemberId, membership: &Membership) -> Vec<MemberChange> {
     let mut changes = Vec::new();
     match membership.members.get(&me) {
         None => {

@@ -8,7 +8,7 @@
 use crate::{FatalError, raft_log::conf_change};
 use oxetcd_consensus::{SnapStore, Wal, driver::snapshot_record, internal::WalEntries, raftpb::EntryType};
 use oxetcd_datadir::{Export, bump, encode_state, members::Membership};
-use oxetcd_machine::{Machine, meta::Applied};
+use oxetcd_machine::{Machine, MemberId, meta::Applied};
 use oxetcd_mvcc::{Compaction, Progress};
 use oxetcd_storage::{Buffer, Durability};
 use std::time::SystemTime;
@@ -18,7 +18,7 @@ const BATCH: usize = 1000;
 
 /// The state of a member that has not run since its log was rewritten.
 pub(super) struct ForcedData {
-    pub(super) member_id: u64,
+    pub(super) member_id: MemberId,
     pub(super) committed: u64,
     pub(super) machine: Machine,
     /// A compaction that was interrupted.

@@ -10,14 +10,14 @@ use crate::{DataError, FatalError, MembershipError};
 use oxetcd_api::etcdserverpb::Metadata;
 use oxetcd_config::{ClusterState, Url};
 use oxetcd_consensus::{Disk, RestoredLog, Wal, WalError, WalOptions, internal::WalEntries, node::bootstrap};
-use oxetcd_machine::Member;
+use oxetcd_machine::{ClusterId, Member, MemberId};
 use prost::Message;
 use std::{io::ErrorKind, path::Path, sync::Arc};
 
 /// A member's open WAL, and what was read from it.
 pub(super) struct Log {
-    pub(super) member_id: u64,
-    pub(super) cluster_id: u64,
+    pub(super) member_id: MemberId,
+    pub(super) cluster_id: ClusterId,
     pub(super) wal: Wal,
     /// The hard state and the snapshot. The entries may not fit into memory, and are read through `entries`
     /// instead.
@@ -33,7 +33,7 @@ impl Log {
 }
 
 /// The initial members, sorted by id, and this member's id.
-fn configured_initial_members(options: &BootOptions) -> Result<(Vec<Member>, u64), FatalError> {
+fn configured_initial_members(options: &BootOptions) -> Result<(Vec<Member>, MemberId), FatalError> {
     let initial = options.cluster.members_for_bootstrap(&options.name)?;
     let member = |(name, urls): (String, Vec<Url>)| {
         let peer_urls: Vec<String> = urls.iter().map(ToString::to_string).collect();
@@ -64,7 +64,7 @@ pub(super) fn create(
             (members, me, cluster_id)
         }
     };
-    let metadata = Metadata { node_id: Some(member_id), cluster_id: Some(cluster_id) };
+    let metadata = Metadata { node_id: Some(member_id.get()), cluster_id: Some(cluster_id.get()) };
     make_dir(dir)?;
     let mut wal = Wal::create(disk.clone(), dir, &metadata.encode_to_vec(), wal)
         .map_err(|source| DataError::CreateWal { dir: dir.to_owned(), source })?;
@@ -79,15 +79,15 @@ fn chosen_initial_members(joining: &Joining) -> Vec<Member> {
     if joining.is_initial_member { joining.members.clone() } else { Vec::new() }
 }
 
-fn cluster_id(members: &[Member]) -> u64 {
-    let ids: Vec<u64> = members.iter().map(|member| member.id).collect();
+fn cluster_id(members: &[Member]) -> ClusterId {
+    let ids: Vec<MemberId> = members.iter().map(|member| member.id).collect();
     oxetcd_datadir::cluster_id(&ids)
 }
 
 /// Durably appends the entries that add the initial members.
 fn write_first_entries(wal: &mut Wal, members: &[Member]) -> Result<RestoredLog, FatalError> {
     let context = |member: &Member| serde_json::to_vec(member).unwrap_or_default().into();
-    let peers: Vec<_> = members.iter().map(|member| (member.id, context(member))).collect();
+    let peers: Vec<_> = members.iter().map(|member| (member.id.get(), context(member))).collect();
     let first = bootstrap(&peers);
     wal.append(&first.entries, Some(&first.hard_state), true)?;
     Ok(RestoredLog { entries: Vec::new(), ..first })
@@ -113,12 +113,20 @@ pub(super) fn reopen(
     // state it may therefore have only some of the entries, and would count its quorum among too few voters.
     let is_unfinished = replay.hard_state.term() == 0 && replay.start.index() == 0;
     let mut restored = RestoredLog::from(replay);
-    if is_unfinished && let Some(members) = initial_members_of(metadata.cluster_id(), options)? {
+    if is_unfinished
+        && let Some(members) = initial_members_of(ClusterId::new(metadata.cluster_id()), options)?
+    {
         // The append overwrites the log from index 1. That loses nothing, because a member stores a term
         // before it votes or acknowledges an entry.
         restored = write_first_entries(&mut wal, &members)?;
     }
-    Ok(Log { member_id: metadata.node_id(), cluster_id: metadata.cluster_id(), wal, restored, entries })
+    Ok(Log {
+        member_id: MemberId::new(metadata.node_id()),
+        cluster_id: ClusterId::new(metadata.cluster_id()),
+        wal,
+        restored,
+        entries,
+    })
 }
 
 /// Whether `dir` holds a WAL. A directory that cannot be listed is an error: taking it for empty would create
@@ -145,7 +153,7 @@ pub(super) fn open_error(error: WalError, dir: &Path, data_dir: &Path) -> DataEr
 /// The WAL of a joining member has no hard state either, until the leader reaches it, and must get no first
 /// entries. A cluster's id is a hash of its initial members' ids, which tells the two cases apart.
 fn initial_members_of(
-    logged_cluster_id: u64,
+    logged_cluster_id: ClusterId,
     options: &BootOptions,
 ) -> Result<Option<Vec<Member>>, FatalError> {
     let members = match &options.joining {

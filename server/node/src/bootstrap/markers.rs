@@ -8,6 +8,7 @@
 use crate::{DataError, DataLoss, Divergence, FatalError, MembershipError};
 use oxetcd_datadir::{Finding, Marker};
 use oxetcd_gate::{Refusal, Stored, Subject};
+use oxetcd_machine::MemberId;
 use std::{io, path::Path};
 
 /// The marker file of each refusal. [`Refusal::DiffersFromMajority`] is stored as a [`Finding`] instead, which `etcdutl`
@@ -81,7 +82,7 @@ pub(crate) fn clear(refusal: Refusal, snap_dir: &Path) -> io::Result<()> {
 }
 
 /// The error with which member `id` exits while `refusal` is stored.
-pub(crate) fn error(id: u64, refusal: Refusal) -> MembershipError {
+pub(crate) fn error(id: MemberId, refusal: Refusal) -> MembershipError {
     let diverged = |evidence| MembershipError::Diverged { id, evidence };
     match refusal {
         Refusal::Wiped => MembershipError::DataLoss { id, kind: DataLoss::WipedEarlier },
@@ -99,7 +100,7 @@ pub(crate) fn peer(member: &oxetcd_machine::Member) -> oxetcd_gate::Peer {
     // A member publishes its client URLs through the log, so they prove that it has taken part in raft.
     let has_served = !member.client_urls.is_empty();
     oxetcd_gate::Peer {
-        id: member.id,
+        id: member.id.get(),
         urls: member.peer_urls.clone(),
         is_learner: member.is_learner,
         has_served,

@@ -18,7 +18,7 @@ use oxetcd_consensus::{
 };
 use oxetcd_datadir::members::{Established, Membership, Occasion, RaftFiles, establish, is_etcd_backup};
 use oxetcd_fs::DataDir;
-use oxetcd_machine::{MemberChange, Members, meta};
+use oxetcd_machine::{MemberChange, MemberId, Members, meta};
 use oxetcd_storage::Buffer;
 use std::{
     ops::RangeInclusive,
@@ -67,7 +67,7 @@ impl MemberStart {
         buffer: &Buffer,
         log: &RestoredLog,
         entries: &WalEntries,
-        id: u64,
+        id: MemberId,
     ) -> Result<Established, FatalError> {
         let applied = meta::applied(buffer)?.index;
         // The stored member list is checked before `establish` replaces it, and the new list afterwards.
@@ -99,7 +99,7 @@ impl MemberStart {
     }
 
     /// Rejects an engine that holds another cluster's data.
-    fn check_owner(&self, buffer: &Buffer, id: u64) -> Result<(), FatalError> {
+    fn check_owner(&self, buffer: &Buffer, id: MemberId) -> Result<(), FatalError> {
         let members = Members::open(buffer)?;
         let is_known = members.get(id).is_some() || members.is_removed(id);
         // A removed member still owns its data, and an empty list proves nothing. A member that may be
@@ -114,7 +114,7 @@ impl MemberStart {
 }
 
 /// The members that the log's entries at `indexes` add, including the additions that were refused.
-fn added_members(entries: &WalEntries, indexes: RangeInclusive<u64>) -> Result<Vec<u64>, FatalError> {
+fn added_members(entries: &WalEntries, indexes: RangeInclusive<u64>) -> Result<Vec<MemberId>, FatalError> {
     let mut added = Vec::new();
     for entry in entries.read(indexes) {
         let entry = entry?;
@@ -137,9 +137,9 @@ fn follows_from_log(
     log: &RestoredLog,
     entries: &WalEntries,
     applied: u64,
-    id: u64,
+    id: MemberId,
 ) -> Result<bool, FatalError> {
-    let is_known = |id: &u64| {
+    let is_known = |id: &MemberId| {
         membership.members.contains_key(id) || membership.removed.contains(id) || membership.raft.has(*id)
     };
     if is_known(&id) {
@@ -147,7 +147,9 @@ fn follows_from_log(
     }
     // The database does not know this member. That is right only if the log has not added it by `applied`
     // either, and the database knows a member that the log has added. A log that adds none proves nothing.
-    let mut added = [&log.conf_state.voters[..], &log.conf_state.learners[..]].concat();
+    let mut added = Vec::from_iter(
+        log.conf_state.voters.iter().chain(&log.conf_state.learners).copied().map(MemberId::new),
+    );
     added.extend(added_members(entries, log.snapshot_index + 1..=applied)?);
     // The log also holds additions that were refused, so one known member suffices.
     Ok(!added.contains(&id) && (added.is_empty() || added.iter().any(is_known)))

@@ -43,7 +43,7 @@ use oxetcd_datadir::{
 use oxetcd_fs::DataDir;
 use oxetcd_hooks::Limit;
 use oxetcd_lease::LeaseConfig;
-use oxetcd_machine::{Failure, Machine, Member, meta};
+use oxetcd_machine::{ClusterId, Failure, Machine, Member, MemberId, meta};
 use oxetcd_metrics::Metrics;
 use oxetcd_mvcc::Compaction;
 use oxetcd_storage::{Buffer, EngineFactory, Error, Size};
@@ -96,9 +96,9 @@ pub(crate) struct BootOptions {
 #[derive(Clone, Debug)]
 pub struct Joining {
     /// The id that the cluster has given this member.
-    pub member_id: u64,
+    pub member_id: MemberId,
     /// The cluster's id.
-    pub cluster_id: u64,
+    pub cluster_id: ClusterId,
     /// All members, this one among them.
     pub members: Vec<Member>,
     /// Whether these members bootstrap the cluster. Otherwise the leader's log adds them.
@@ -107,8 +107,8 @@ pub struct Joining {
 
 /// A member ready to run.
 pub(crate) struct Booted {
-    pub(crate) member_id: u64,
-    pub(crate) cluster_id: u64,
+    pub(crate) member_id: MemberId,
+    pub(crate) cluster_id: ClusterId,
     pub(crate) start: Start,
     /// Whether `--force-new-cluster` was given, and not ignored.
     pub(crate) is_forced: bool,
@@ -342,12 +342,12 @@ fn start_kind(options: &BootOptions, has_wal: bool) -> Start {
     if is_initial_member && !has_wal { Start::Bootstrap } else { Start::Joining }
 }
 
-fn node_config(options: &BootOptions, member_id: u64, applied: u64) -> NodeConfig {
+fn node_config(options: &BootOptions, member_id: MemberId, applied: u64) -> NodeConfig {
     NodeConfig {
         election_ticks: options.election_ticks,
         pre_vote: options.pre_vote,
         applied,
-        ..NodeConfig::new(member_id)
+        ..NodeConfig::new(member_id.get())
     }
 }
 
@@ -373,7 +373,7 @@ fn load(
 
 /// Starts keeping the checksum of the records. A small store is verified at once, and a large one while it
 /// serves.
-fn keep_checksum(machine: &Machine, snap_dir: &Path, id: u64) -> Result<(), FatalError> {
+fn keep_checksum(machine: &Machine, snap_dir: &Path, id: MemberId) -> Result<(), FatalError> {
     let is_large = !is_small_store(machine.buffer().size()?);
     checksum_file::keep(machine.store(), snap_dir)
         .and_then(|()| if is_large { Ok(()) } else { checksum_file::verify_at_open(machine.buffer()) })
@@ -396,7 +396,7 @@ fn forget_missing(snap_dir: &Path, has_records: bool, has_wal: bool) -> Result<(
 
 /// Adds recovery instructions to `failure`, if the store did not open because of a mismatch with the index
 /// cache.
-fn with_cache_advice(failure: Failure, snap_dir: &Path, id: u64) -> FatalError {
+fn with_cache_advice(failure: Failure, snap_dir: &Path, id: MemberId) -> FatalError {
     match failure {
         Failure::Store(error @ oxetcd_mvcc::Error::Corrupt(_)) if Finding::CacheMismatch.exists(snap_dir) => {
             let message = format!("{error}. {}", overrule(Finding::CacheMismatch, snap_dir));

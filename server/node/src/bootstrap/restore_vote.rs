@@ -9,13 +9,14 @@ use oxetcd_gate::{
     boot::is_fresh,
     restore::{Decision, Vote},
 };
+use oxetcd_machine::ClusterId;
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 
 /// What identifies a restore. Members that differ in it are outsiders to each other.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Restore {
-    pub(crate) cluster_id: u64,
+    pub(crate) cluster_id: ClusterId,
     /// The index of the snapshot with which the restored log begins.
     pub(crate) index: u64,
     /// The revision that `etcdutl` has given the data.

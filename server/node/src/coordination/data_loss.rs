@@ -18,7 +18,7 @@ use http::{HeaderName, HeaderValue, StatusCode};
 use oxetcd_config::Config;
 use oxetcd_consensus::raftpb::{Message, MessageType};
 use oxetcd_gate::boot::{self, Listening};
-use oxetcd_machine::Member;
+use oxetcd_machine::{ClusterId, Member, MemberId};
 use prost::Message as _;
 use std::{
     collections::BTreeSet,
@@ -51,8 +51,8 @@ pub(crate) fn listen_if_alone(config: &Config, booted: &mut Booted) -> Result<()
 
 /// The identity and position of a restarting member, as stored in its data dir.
 pub(crate) struct Returning {
-    id: u64,
-    cluster_id: u64,
+    id: MemberId,
+    cluster_id: ClusterId,
     term: u64,
     members: Vec<Member>,
 }
@@ -147,18 +147,18 @@ async fn may_lead_here(url: &str, listen: &[oxetcd_config::Url]) -> bool {
 }
 
 /// Whether a member with this id listens at `url`.
-async fn answers_as(client: &PeerClient, url: &str, id: u64, cluster_id: u64) -> bool {
+async fn answers_as(client: &PeerClient, url: &str, id: MemberId, cluster_id: ClusterId) -> bool {
     let reply = client.ask(url, &probe(id, id, cluster_id).within(ASK_TIMEOUT)).await;
     reply.is_ok_and(|reply| reply.status == StatusCode::NO_CONTENT)
 }
 
 /// A request with a local-only raft message, which raft ignores. Member `to` answers 204, or 403 if it has
 /// removed member `from`. etcd 3.7 answers 500 in place of 403.
-pub(crate) fn probe(from: u64, to: u64, cluster_id: u64) -> PeerRequest {
+pub(crate) fn probe(from: MemberId, to: MemberId, cluster_id: ClusterId) -> PeerRequest {
     let message = Message {
         r#type: Some(MessageType::MsgHup.into()),
-        to: Some(to),
-        from: Some(from),
+        to: Some(to.get()),
+        from: Some(from.get()),
         ..Message::default()
     };
     let version = |name, value| (HeaderName::from_static(name), HeaderValue::from_static(value));

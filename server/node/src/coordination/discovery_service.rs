@@ -14,6 +14,7 @@ use oxetcd_api::{
 };
 use oxetcd_client::{Client, Config, Credentials, Error, FileTls};
 use oxetcd_config::DiscoveryService;
+use oxetcd_machine::MemberId;
 use std::time::Duration;
 
 /// Maximum exponent of the retry backoff.
@@ -28,7 +29,7 @@ const MAX_BACKOFF_EXPONENT: u32 = 8;
 /// When the cluster's size is missing or invalid, the cluster is full, or the client cannot be set up.
 pub(super) async fn join(
     service: &DiscoveryService,
-    id: u64,
+    id: MemberId,
     member: &str,
 ) -> Result<String, DiscoveryError> {
     let client = connect(service).await?;
@@ -173,7 +174,7 @@ fn members_prefix(token: &str) -> String {
 }
 
 /// The key of the member `id`.
-fn member_key(token: &str, id: u64) -> String {
+fn member_key(token: &str, id: MemberId) -> String {
     format!("{}/{id:x}", members_prefix(token))
 }
 
@@ -242,7 +243,7 @@ mod tests {
     #[test]
     fn keys_are_those_of_etcd() {
         assert_eq!(size_key("t"), "/_etcd/registry/t/_config/size");
-        assert_eq!(member_key("t", 0xab), "/_etcd/registry/t/members/ab");
+        assert_eq!(member_key("t", MemberId::new(0xab)), "/_etcd/registry/t/members/ab");
         for (text, expected) in
             [("3", Some(3)), ("0", None), ("-1", None), ("x", None), ("", None), ("3 ", None)]
         {

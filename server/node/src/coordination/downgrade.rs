@@ -77,7 +77,7 @@ pub(crate) async fn watch(log: &LogClient, cluster: &ClusterView, interval: Dura
 
 /// Ends the downgrade if this member is the leader and all members run the target version.
 async fn end_if_done(log: &LogClient, cluster: &ClusterView) -> Result<(), Error> {
-    if log.progress().leader != log.member_id() {
+    if log.progress().leader != Some(log.member_id()) {
         return Ok(());
     }
     let Some(downgrade) = cluster.downgrade() else { return Ok(()) };

@@ -25,6 +25,7 @@ use oxetcd_gate::{
     Refusal,
     boot::{self, Memory},
 };
+use oxetcd_machine::MemberId;
 use std::{collections::BTreeSet, time::Duration};
 
 /// Timeout for fetching the member lists.
@@ -97,7 +98,7 @@ async fn matching_list(
     urls: &[String],
     name: &str,
     wanted: &[Described],
-) -> Result<(u64, PeerList), FatalError> {
+) -> Result<(MemberId, PeerList), FatalError> {
     let dns_retry = DnsRetry::start();
     let mut tries = 0;
     loop {
@@ -203,7 +204,7 @@ mod tests {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
     fn member(id: u64, url: &str) -> Member {
-        Member { id, peer_urls: vec![url.to_owned()], ..Member::default() }
+        Member { id: MemberId::new(id), peer_urls: vec![url.to_owned()], ..Member::default() }
     }
 
     /// Serves these member lists in order, then repeats the last.
@@ -242,10 +243,10 @@ mod tests {
         let client = PeerClient::new(crate::peer::Dialer::default());
         let lags = peer(vec![before.clone(), before.clone(), after.clone()]).await;
         let found = matching_list(&client, &[lags], "b", &wanted).await.expect("it hears in the end");
-        assert_eq!((found.0, found.1.cluster_id, found.1.members.len()), (7, 0xc, 2));
+        assert_eq!((found.0.get(), found.1.cluster_id.get(), found.1.members.len()), (7, 0xc, 2));
         // One peer that knows the member is enough.
         let urls = [peer(vec![before.clone()]).await, peer(vec![after]).await];
-        assert_eq!(matching_list(&client, &urls, "b", &wanted).await.expect("one knows").0, 7);
+        assert_eq!(matching_list(&client, &urls, "b", &wanted).await.expect("one knows").0, MemberId::new(7));
         let never = matching_list(&client, &urls[..1], "b", &wanted).await;
         assert!(never.is_err_and(|error| error.to_string().contains("count is unequal")));
     }

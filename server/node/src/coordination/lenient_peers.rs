@@ -7,6 +7,7 @@
 use super::versions::Versions;
 use crate::{cluster_view::ClusterView, database::Database};
 use oxetcd_gotext::version::{major_minor, patch};
+use oxetcd_machine::MemberId;
 use std::{collections::HashSet, time::Duration};
 
 /// For each minor version, the first patch release that accepts and refuses the same entries as oxetcd.
@@ -29,7 +30,7 @@ pub(crate) async fn watch(database: &Database, cluster: &ClusterView) {
     }
 }
 
-async fn report(cluster: &ClusterView, reported: &mut HashSet<(u64, String)>) {
+async fn report(cluster: &ClusterView, reported: &mut HashSet<(MemberId, String)>) {
     let members = cluster.members();
     for peer in members.iter().filter(|member| member.id != cluster.member_id()) {
         let Ok(reply) = cluster.ask(peer.id, Versions::question(ASK_TIMEOUT)).await else { continue };

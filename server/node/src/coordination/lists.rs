@@ -11,7 +11,7 @@ use futures::{StreamExt, stream::FuturesUnordered};
 use http::StatusCode;
 use oxetcd_api::internal::limits;
 use oxetcd_config::{Url, UrlMismatch, compare_peer_urls};
-use oxetcd_machine::Member;
+use oxetcd_machine::{ClusterId, Member, MemberId};
 use std::{collections::BTreeSet, time::Duration};
 use tokio::time::{Instant, timeout_at};
 
@@ -22,7 +22,7 @@ pub(super) const GRACE: Duration = Duration::from_millis(300);
 #[derive(Clone, Debug)]
 pub struct PeerList {
     /// The id of its cluster.
-    pub cluster_id: u64,
+    pub cluster_id: ClusterId,
     /// The members that it lists.
     pub members: Vec<Member>,
 }
@@ -59,12 +59,12 @@ async fn ask(client: &PeerClient, url: &str, question: &PeerRequest) -> Option<P
 }
 
 /// The lists of one cluster. A member id derives from peer URLs, so another cluster may use the same one.
-pub(crate) fn of_cluster(lists: &[PeerList], cluster_id: u64) -> impl Iterator<Item = &PeerList> {
+pub(crate) fn of_cluster(lists: &[PeerList], cluster_id: ClusterId) -> impl Iterator<Item = &PeerList> {
     lists.iter().filter(move |list| list.cluster_id == cluster_id)
 }
 
 /// Whether one of the lists says that member `id` has served clients.
-pub(super) fn has_served<'a>(id: u64, lists: impl IntoIterator<Item = &'a PeerList>) -> bool {
+pub(super) fn has_served<'a>(id: MemberId, lists: impl IntoIterator<Item = &'a PeerList>) -> bool {
     let members = lists.into_iter().flat_map(|list| &list.members);
     members.into_iter().any(|member| member.id == id && !member.client_urls.is_empty())
 }
@@ -72,9 +72,9 @@ pub(super) fn has_served<'a>(id: u64, lists: impl IntoIterator<Item = &'a PeerLi
 /// The verdict of the member lists on a joining member.
 pub(super) enum Verdict {
     /// The lists agree on the member's id. Holds the id and a list that contains it.
-    Joins(u64, PeerList),
+    Joins(MemberId, PeerList),
     /// The lists disagree because some peers lag. Holds the most frequent id.
-    Unclear(u64, PeerList),
+    Unclear(MemberId, PeerList),
     /// The member cannot join, unless every peer lags.
     Refused(MembershipError),
 }
@@ -83,7 +83,7 @@ pub(super) enum Verdict {
 pub(super) fn judge(name: &str, wanted: &[Described], lists: &[PeerList]) -> Verdict {
     let mut refusal = None;
     let mut unresolved = None;
-    let mut found: Vec<(u64, &PeerList)> = Vec::new();
+    let mut found: Vec<(MemberId, &PeerList)> = Vec::new();
     for list in lists {
         match find(name, wanted, &list.members) {
             Ok(id) if has_served(id, of_cluster(lists, list.cluster_id)) => {
@@ -96,7 +96,7 @@ pub(super) fn judge(name: &str, wanted: &[Described], lists: &[PeerList]) -> Ver
             Err(_) => {}
         }
     }
-    let votes = |id: u64| found.iter().filter(|(other, _)| *other == id).count();
+    let votes = |id: MemberId| found.iter().filter(|(other, _)| *other == id).count();
     match found.iter().max_by_key(|(id, _)| votes(*id)) {
         Some((id, list)) if votes(*id) == found.len() => Verdict::Joins(*id, (*list).clone()),
         Some((id, list)) => Verdict::Unclear(*id, (*list).clone()),
@@ -148,13 +148,17 @@ pub fn parse_list(reply: &PeerResponse) -> Result<PeerList, ListError> {
         return Err(ListError::Status { status: reply.status, body: reply.text().to_string() });
     }
     let id = reply.headers.get("x-etcd-cluster-id").and_then(|id| id.to_str().ok());
-    let id = id.and_then(|id| u64::from_str_radix(id, 16).ok()).ok_or(ListError::NoClusterId)?;
+    let id = id.and_then(ClusterId::from_hex).ok_or(ListError::NoClusterId)?;
     let members: Vec<Member> = serde_json::from_slice(&reply.body)?;
     if members.is_empty() { Err(ListError::Empty) } else { Ok(PeerList { cluster_id: id, members }) }
 }
 
 /// Matches the configured members with the cluster's by peer URLs. Returns the id of the one called `name`.
-fn find(name: &str, expected: &[(String, Vec<String>)], members: &[Member]) -> Result<u64, MembershipError> {
+fn find(
+    name: &str,
+    expected: &[(String, Vec<String>)],
+    members: &[Member],
+) -> Result<MemberId, MembershipError> {
     if expected.len() != members.len() {
         return Err(MembershipError::MemberCount);
     }
@@ -207,7 +211,7 @@ mod tests {
     use super::*;
 
     fn member(id: u64, url: &str) -> Member {
-        Member { id, peer_urls: vec![url.to_owned()], ..Member::default() }
+        Member { id: MemberId::new(id), peer_urls: vec![url.to_owned()], ..Member::default() }
     }
 
     #[test]
@@ -215,7 +219,7 @@ mod tests {
         let expected = [("a", "http://127.0.0.1:1"), ("b", "http://127.0.0.1:2")];
         let expected = expected.map(|(name, url)| (name.to_owned(), vec![url.to_owned()]));
         let members = [member(7, "http://127.0.0.1:2"), member(8, "http://127.0.0.1:1")];
-        assert_eq!(find("b", &expected, &members).ok(), Some(7));
+        assert_eq!(find("b", &expected, &members).ok(), Some(MemberId::new(7)));
         assert!(
             find("b", &expected[..1], &members)
                 .is_err_and(|error| error.to_string().contains("count is unequal"))
@@ -233,7 +237,7 @@ mod tests {
             Member { client_urls, ..member(id, url) }
         };
         let list = |members: &&[(u64, &str, bool)]| PeerList {
-            cluster_id: 0xc,
+            cluster_id: ClusterId::new(0xc),
             members: members.iter().map(listed).collect(),
         };
         all.iter().map(list).collect()
@@ -245,8 +249,8 @@ mod tests {
         let b = "http://127.0.0.1:2";
         let wanted = [("a", a), ("b", b)].map(|(name, url)| (name.to_owned(), vec![url.to_owned()]));
         let judged = |all: &[&[(u64, &str, bool)]]| match judge("b", &wanted, &lists(all)) {
-            Verdict::Joins(id, _) => Ok(id),
-            Verdict::Unclear(id, _) => Err(format!("{id} perhaps")),
+            Verdict::Joins(id, _) => Ok(id.get()),
+            Verdict::Unclear(id, _) => Err(format!("{} perhaps", id.get())),
             Verdict::Refused(why) => Err(why.to_string()),
         };
         let new = [(8, a, true), (7, b, false)];

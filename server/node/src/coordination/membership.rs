@@ -20,7 +20,7 @@ use http::{HeaderValue, StatusCode, header};
 use oxetcd_api::internal::limits;
 use oxetcd_config::Url;
 use oxetcd_hooks::Timer;
-use oxetcd_machine::{Member, MemberChange, Response};
+use oxetcd_machine::{Member, MemberChange, MemberId, Response};
 use parking_lot::Mutex;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -68,7 +68,11 @@ pub(crate) async fn add_learner(log: &LogClient, learner: Member) -> Result<(), 
 ///
 /// # Errors
 /// When it may not be removed.
-pub(crate) async fn remove(log: &LogClient, cluster: &ClusterView, id: u64) -> Result<Vec<Member>, Error> {
+pub(crate) async fn remove(
+    log: &LogClient,
+    cluster: &ClusterView,
+    id: MemberId,
+) -> Result<Vec<Member>, Error> {
     if log.limits().strict_reconfig_check {
         may_remove(cluster, id)?;
     }
@@ -79,7 +83,11 @@ pub(crate) async fn remove(log: &LogClient, cluster: &ClusterView, id: u64) -> R
 ///
 /// # Errors
 /// If the change is rejected.
-pub(crate) async fn update(log: &LogClient, id: u64, peer_urls: Vec<String>) -> Result<Vec<Member>, Error> {
+pub(crate) async fn update(
+    log: &LogClient,
+    id: MemberId,
+    peer_urls: Vec<String>,
+) -> Result<Vec<Member>, Error> {
     let peer_urls = validate_urls(&peer_urls)?;
     change(log, MemberChange::Update { id, peer_urls }).await
 }
@@ -109,7 +117,7 @@ pub(crate) async fn promote(
     database: &Database,
     log: &LogClient,
     cluster: &ClusterView,
-    id: u64,
+    id: MemberId,
     token: Option<&str>,
 ) -> Result<Vec<Member>, Error> {
     let deadline = tokio::time::Instant::now() + log.limits().request_timeout;
@@ -145,7 +153,7 @@ pub(crate) async fn promote(
 pub(crate) async fn promote_here(
     log: &LogClient,
     cluster: &ClusterView,
-    id: u64,
+    id: MemberId,
 ) -> Option<Result<Vec<Member>, Error>> {
     let outcome = match may_promote(log, cluster, id).await {
         Ok(true) => change(log, MemberChange::Promote(id)).await,
@@ -162,10 +170,11 @@ pub(crate) async fn promote_here(
 async fn promote_without_token(
     log: &LogClient,
     cluster: &ClusterView,
-    leader: u64,
-    id: u64,
+    leader: MemberId,
+    id: MemberId,
 ) -> Option<Result<Vec<Member>, Error>> {
-    let reply = ask_leader(log, cluster, leader, PeerRequest::get(&format!("{PROMOTABLE}{id}"))).await?;
+    let reply =
+        ask_leader(log, cluster, leader, PeerRequest::get(&format!("{PROMOTABLE}{}", id.get()))).await?;
     match reply.status {
         StatusCode::NO_CONTENT => Some(change(log, MemberChange::Promote(id)).await),
         // The leader lacks that route. Earlier releases of ours need no token.
@@ -185,11 +194,12 @@ async fn promote_without_token(
 async fn forward_promotion(
     log: &LogClient,
     cluster: &ClusterView,
-    leader: u64,
-    id: u64,
+    leader: MemberId,
+    id: MemberId,
     token: Option<&str>,
 ) -> Option<PeerResponse> {
-    let mut request = PeerRequest::post(&format!("{PROMOTE}{id}"), "application/octet-stream", Vec::new());
+    let mut request =
+        PeerRequest::post(&format!("{PROMOTE}{}", id.get()), "application/octet-stream", Vec::new());
     if let Some(mut token) = token.and_then(|token| HeaderValue::from_str(token).ok()) {
         token.set_sensitive(true);
         request = request.with_header(header::AUTHORIZATION, token);
@@ -201,7 +211,7 @@ async fn forward_promotion(
 async fn ask_leader(
     log: &LogClient,
     cluster: &ClusterView,
-    leader: u64,
+    leader: MemberId,
     request: PeerRequest,
 ) -> Option<PeerResponse> {
     let request = request.within(log.limits().request_timeout);
@@ -269,7 +279,7 @@ fn may_add(cluster: &ClusterView, is_learner: bool) -> Result<(), Error> {
     Ok(())
 }
 
-fn may_remove(cluster: &ClusterView, id: u64) -> Result<(), Error> {
+fn may_remove(cluster: &ClusterView, id: MemberId) -> Result<(), Error> {
     if cluster.member(id).is_some_and(|member| member.is_learner) {
         return Ok(());
     }
@@ -292,7 +302,7 @@ fn may_remove(cluster: &ClusterView, id: u64) -> Result<(), Error> {
 ///
 /// # Errors
 /// When it may not be promoted.
-pub(crate) async fn may_promote(log: &LogClient, cluster: &ClusterView, id: u64) -> Result<bool, Error> {
+pub(crate) async fn may_promote(log: &LogClient, cluster: &ClusterView, id: MemberId) -> Result<bool, Error> {
     let Some(raft) = log.replication().await else { return Err(Error::Stopped) };
     let progress = |id| raft.progress.iter().find(|progress| progress.id == id);
     let Some(own) = progress(raft.id) else { return Ok(false) };

@@ -16,7 +16,7 @@ use http::StatusCode;
 use oxetcd_config::Config;
 use oxetcd_datadir::Marker;
 use oxetcd_fs::{DataDir, make_dir};
-use oxetcd_machine::Member;
+use oxetcd_machine::{Member, MemberId};
 
 /// What decides whether this member may propose the cluster's first v2 write.
 #[derive(Clone, Copy)]
@@ -51,7 +51,7 @@ pub async fn inherit(
     config: &Config,
     client: &PeerClient,
     members: &[Member],
-    id: u64,
+    id: MemberId,
 ) -> Result<(), FatalError> {
     let request = PeerRequest::get(V2_SUPPORTED).within(config.raft.request_timeout());
     let others = members.iter().filter(|member| member.id != id);

@@ -15,7 +15,7 @@ use oxetcd_api::{
     membershippb::{Attributes, ClusterMemberAttrSetRequest},
 };
 use oxetcd_datadir::Marker;
-use oxetcd_machine::meta;
+use oxetcd_machine::{MemberId, meta};
 use serde_json::json;
 use std::time::Duration;
 
@@ -69,7 +69,7 @@ pub(crate) async fn publish(
 /// Startup ignores a repeated flag if other members may have newer writes, although they may be gone for good.
 fn advise_on_ignored_flag(database: &Database, log: &LogClient, cluster: &ClusterView) {
     let Some(dir) = database.dir().filter(|_| cluster.voters().len() > 1) else { return };
-    if log.progress().leader == 0 && Marker::Forced.exists(dir) {
+    if log.progress().leader.is_none() && Marker::Forced.exists(dir) {
         tracing::warn!(
             "--force-new-cluster was ignored, but there is no leader. To insist, stop the other members, delete {} and start again",
             Marker::Forced.path(dir).display()
@@ -99,7 +99,8 @@ async fn once(
         return log.submit_v2(v2_request(log.member_id(), name, client_urls), None)?.await.map(drop);
     }
     let attributes = Attributes { name: name.to_owned(), client_urls: client_urls.to_vec() };
-    let set = ClusterMemberAttrSetRequest { member_id: log.member_id(), member_attributes: Some(attributes) };
+    let set =
+        ClusterMemberAttrSetRequest { member_id: log.member_id().get(), member_attributes: Some(attributes) };
     let request = InternalRaftRequest { cluster_member_attr_set: Some(set), ..Default::default() };
     log.submit(request)?.await.map(drop)
 }
@@ -113,7 +114,7 @@ fn needs_v2(cluster_version: Option<Version>, has_member_without_v2: bool) -> bo
 }
 
 /// The request that etcd 3.5 and older use: a write to the v2 store.
-fn v2_request(id: u64, name: &str, client_urls: &[String]) -> Request {
+fn v2_request(id: MemberId, name: &str, client_urls: &[String]) -> Request {
     Request {
         method: Some("PUT".to_owned()),
         path: Some(format!("/0/members/{id:x}/attributes")),
@@ -137,8 +138,11 @@ mod tests {
     #[test]
     fn v2_publish_request_round_trips() {
         let urls = vec!["http://a:1".to_owned()];
-        let request = Request { id: Some(7), ..v2_request(0xab, "m", &urls) };
+        let request = Request { id: Some(7), ..v2_request(MemberId::new(0xab), "m", &urls) };
         let told = v2_change(&request.encode_to_vec().into());
-        assert_eq!(told, V2Change::Attributes { id: 0xab, name: "m".to_owned(), client_urls: urls });
+        assert_eq!(
+            told,
+            V2Change::Attributes { id: MemberId::new(0xab), name: "m".to_owned(), client_urls: urls }
+        );
     }
 }

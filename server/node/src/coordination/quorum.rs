@@ -8,7 +8,7 @@ use crate::{
 };
 use futures::{StreamExt, future::join_all, stream::FuturesUnordered};
 use http::StatusCode;
-use oxetcd_machine::Member;
+use oxetcd_machine::{ClusterId, Member};
 use std::{future::ready, sync::mpsc, time::Duration};
 use tokio::{
     runtime::Handle,
@@ -31,7 +31,7 @@ pub(crate) async fn catches_up(client: &PeerClient, urls: &[String]) -> bool {
 }
 
 /// As [`catches_up`] for a peer of this cluster, but waits through elections. The caller sets the time limit.
-pub(crate) async fn gets_leader(client: &PeerClient, urls: &[String], cluster_id: u64) -> bool {
+pub(crate) async fn gets_leader(client: &PeerClient, urls: &[String], cluster_id: ClusterId) -> bool {
     loop {
         match read(client, urls).await {
             Ok(reply) if reply.status == StatusCode::OK => {

@@ -17,7 +17,7 @@ use oxetcd_gate::{
     boot::is_fresh,
     restore::{Answers, Ballot, Decision, Proposer, Request, Vote},
 };
-use oxetcd_machine::{Member, bump};
+use oxetcd_machine::{ClusterId, Member, MemberId, bump};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::{
@@ -57,7 +57,7 @@ pub struct RestoreAgreement {
     path: PathBuf,
     restore: Restore,
     vote: Mutex<Vote>,
-    member_id: u64,
+    member_id: MemberId,
     members: Vec<Member>,
     /// For each restored user, whether it has the root role. `None` if authentication is disabled.
     users: Option<BTreeMap<String, bool>>,
@@ -95,12 +95,12 @@ impl RestoreAgreement {
     }
 
     /// The id of the restored cluster.
-    pub fn cluster_id(&self) -> u64 {
+    pub fn cluster_id(&self) -> ClusterId {
         self.restore.cluster_id
     }
 
     /// This member's id.
-    pub fn member_id(&self) -> u64 {
+    pub fn member_id(&self) -> MemberId {
         self.member_id
     }
 
@@ -178,7 +178,7 @@ impl Proposing<'_> {
             // The member's own promise is stored before anybody sees the ballot, so no round is used twice.
             let mut next = Some(Request::Prepare(Ballot {
                 round: vote.promised.round + 1,
-                member: self.agreement.member_id,
+                member: self.agreement.member_id.get(),
             }));
             while let Some(request) = next {
                 if let Request::Chosen(decision) = request {

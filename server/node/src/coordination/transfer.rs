@@ -7,6 +7,7 @@ use crate::{
     log::{MemberProgress, Replication},
     log_client::LogClient,
 };
+use oxetcd_machine::MemberId;
 use std::{
     cmp::Reverse,
     time::{Duration, Instant},
@@ -16,9 +17,9 @@ use std::{
 ///
 /// # Errors
 /// If it is not the leader within `timeout`.
-pub(crate) async fn transfer(log: &LogClient, to: u64, timeout: Duration) -> Result<(), Error> {
+pub(crate) async fn transfer(log: &LogClient, to: MemberId, timeout: Duration) -> Result<(), Error> {
     let me = log.member_id();
-    let hex = |id: u64| format!("{id:x}");
+    let hex = |id: MemberId| format!("{id:x}");
     let local = hex(me);
     let target = hex(to);
     let began = Instant::now();
@@ -30,7 +31,7 @@ pub(crate) async fn transfer(log: &LogClient, to: u64, timeout: Duration) -> Res
     );
     let mut leadership = log.leadership().subscribe();
     log.backend().transfer_leadership(to);
-    let led = tokio::time::timeout(timeout, leadership.wait_for(|seen| seen.leader == to)).await;
+    let led = tokio::time::timeout(timeout, leadership.wait_for(|seen| seen.leader == Some(to))).await;
     if !matches!(led, Ok(Ok(_))) {
         return Err(Error::TimeoutTransfer);
     }
@@ -53,10 +54,10 @@ pub(crate) async fn transfer_before_shutdown(
 ) -> Option<Instant> {
     let local = format!("{:x}", log.member_id());
     let status = tokio::time::timeout(timeout, log.replication()).await.ok().flatten()?;
-    if status.leader != status.id {
+    if status.leader != Some(status.id) {
         tracing::info!(
             "local-member-id" = local,
-            "current-leader-member-id" = format!("{:x}", status.leader),
+            "current-leader-member-id" = format!("{:x}", MemberId::or_zero(status.leader)),
             "skipped leadership transfer; local server is not leader"
         );
         return None;
@@ -80,7 +81,10 @@ pub(crate) async fn transfer_before_shutdown(
 
 /// Chooses the next leader among the connected voters, preferring in this order: recently active, longest
 /// log, longest connected.
-fn successor(status: &Replication, connected_since: impl Fn(u64) -> Option<Instant>) -> Option<u64> {
+fn successor(
+    status: &Replication,
+    connected_since: impl Fn(MemberId) -> Option<Instant>,
+) -> Option<MemberId> {
     let rank = |peer: &MemberProgress| {
         let since = connected_since(peer.id)?;
         let fit = peer.id != status.id && !peer.learner && !peer.snapshot_pending;
@@ -97,7 +101,7 @@ mod tests {
 
     fn peer(id: u64, matched: u64) -> MemberProgress {
         MemberProgress {
-            id,
+            id: MemberId::new(id),
             matched,
             next: matched + 1,
             recently_active: true,
@@ -110,7 +114,7 @@ mod tests {
     fn successor_is_most_caught_up_active_voter() {
         let now = Instant::now();
         // Member n has been connected for n seconds, member 9 is not.
-        let since = |id| (id != 9).then(|| now - Duration::from_secs(id));
+        let since = |id: MemberId| (id.get() != 9).then(|| now - Duration::from_secs(id.get()));
         let cases = [
             (vec![peer(ME, 9)], None),
             (vec![peer(ME, 9), peer(2, 5), peer(3, 4)], Some(2)),
@@ -125,8 +129,8 @@ mod tests {
             (vec![], None),
         ];
         for (progress, expected) in cases {
-            let status = Replication { id: ME, progress, ..Replication::default() };
-            assert_eq!(successor(&status, since), expected, "{status:?}");
+            let status = Replication { id: MemberId::new(ME), progress, ..Replication::default() };
+            assert_eq!(successor(&status, since), expected.map(MemberId::new), "{status:?}");
         }
     }
 }

@@ -44,7 +44,7 @@ pub(crate) async fn watch(log: &LogClient, cluster: &ClusterView, raise: bool) {
 /// If the change cannot be committed.
 pub(crate) async fn update(log: &LogClient, cluster: &ClusterView, raise: bool) -> Result<(), Error> {
     let progress = log.progress();
-    if progress.leader != cluster.member_id() {
+    if progress.leader != Some(cluster.member_id()) {
         return Ok(());
     }
     if cluster.downgrade().is_some() {

@@ -11,7 +11,7 @@ use crate::{
 };
 use futures::future::join_all;
 use http::StatusCode;
-use oxetcd_machine::{Member, meta};
+use oxetcd_machine::{Member, MemberId, meta};
 use serde::Deserialize;
 use std::time::Duration;
 
@@ -49,7 +49,7 @@ impl Versions {
     }
 
     /// Parses the response of member `id`. Logs a failure and returns `None`.
-    pub(crate) fn told(id: u64, answer: Result<PeerResponse, PeerRequestError>) -> Option<Versions> {
+    pub(crate) fn told(id: MemberId, answer: Result<PeerResponse, PeerRequestError>) -> Option<Versions> {
         let failed =
             |error: String| tracing::warn!(member = format!("{id:x}"), error, "failed to get version");
         match answer {
@@ -73,7 +73,7 @@ impl Versions {
 pub async fn check_versions(
     client: &PeerClient,
     members: &[Member],
-    me: u64,
+    me: MemberId,
     timeout: Duration,
 ) -> Result<(), FatalError> {
     let mut told = false;
@@ -157,7 +157,7 @@ mod tests {
         for (json, compatible) in cases {
             let reply =
                 PeerResponse { status: StatusCode::OK, headers: Default::default(), body: json.into() };
-            let versions = Versions::told(1, Ok(reply)).expect("JSON");
+            let versions = Versions::told(MemberId::new(1), Ok(reply)).expect("JSON");
             assert_eq!(versions.compatible(), compatible, "{json}");
         }
     }

@@ -18,7 +18,7 @@ use crate::{
 };
 use oxetcd_datadir::{Finding, checksum_file, index_cache::IndexCache};
 use oxetcd_gate::{Refusal, Subject};
-use oxetcd_machine::Failure;
+use oxetcd_machine::{Failure, MemberId};
 use oxetcd_mvcc::Error as StoreError;
 use oxetcd_storage::Error as EngineError;
 use rustix::io::Errno;
@@ -158,7 +158,7 @@ impl Database {
 }
 
 /// Stops member `id` for damage, unless it is already stopping for an earlier failure.
-pub(super) fn stop(shutdown: &Shutdown, id: u64, error: &dyn Display) {
+pub(super) fn stop(shutdown: &Shutdown, id: MemberId, error: &dyn Display) {
     if shutdown.failure().is_none() {
         shutdown.fail(DataError::Damaged { id, message: error.to_string() });
     }

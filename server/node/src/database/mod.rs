@@ -18,7 +18,7 @@ use crate::{
 };
 use arc_swap::{ArcSwap, Guard};
 use futures::{FutureExt, future::BoxFuture};
-use oxetcd_machine::Machine;
+use oxetcd_machine::{Machine, MemberId};
 use oxetcd_metrics::Metrics;
 use oxetcd_storage::Size;
 use parking_lot::Mutex;
@@ -33,7 +33,7 @@ use tokio::sync::watch;
 
 /// The state machine and the files that store it.
 pub(crate) struct Database {
-    member_id: u64,
+    member_id: MemberId,
     /// The directory of the engine's files, or `None` on an external database.
     ///
     /// This field must come before `machine`, because fields are dropped in order. [`Closer`](crate::Closer)
@@ -66,7 +66,7 @@ pub(crate) struct Database {
 
 impl Database {
     pub(crate) fn new(
-        member_id: u64,
+        member_id: MemberId,
         dir: Option<HeldDir>,
         machine: Machine,
         quota_bytes: Option<u64>,

@@ -6,6 +6,7 @@
 use super::{Database, damage};
 use crate::tasks::Shutdown;
 use oxetcd_datadir::Export;
+use oxetcd_machine::MemberId;
 use oxetcd_metrics::Metrics;
 use oxetcd_storage::{
     Buffer, Checkpoint, Table, Visit,
@@ -84,7 +85,7 @@ impl Drop for OpenView {
 struct Guarded {
     checkpoint: Box<dyn Checkpoint>,
     shutdown: Shutdown,
-    member_id: u64,
+    member_id: MemberId,
     quota_bytes: Option<u64>,
     /// See [`Database::long_reader`].
     _reader: Arc<()>,

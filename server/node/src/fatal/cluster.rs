@@ -3,6 +3,7 @@
 use crate::advice::{finding_path, marker_path, replace_member};
 use oxetcd_datadir::{Finding, Marker};
 use oxetcd_dns::MembersError;
+use oxetcd_machine::MemberId;
 
 /// Why a member cannot take part in its cluster.
 #[derive(Debug, thiserror::Error)]
@@ -28,12 +29,12 @@ pub enum MembershipError {
     #[error(
         "error validating peerURLs: PeerURLs: no match found for existing member ({id:x}, {peer_urls:?})"
     )]
-    UnmatchedMember { id: u64, peer_urls: Vec<String> },
+    UnmatchedMember { id: MemberId, peer_urls: Vec<String> },
     #[error(
         "error validating peerURLs: PeerURLs: no match found for existing member ({id:x}, {peer_urls:?}): \
          cannot resolve host {host:?}"
     )]
-    UnresolvedMember { id: u64, peer_urls: Vec<String>, host: String },
+    UnresolvedMember { id: MemberId, peer_urls: Vec<String>, host: String },
     #[error("error validating peerURLs: {name:?} is not a member of the cluster")]
     NotAMember { name: String },
     #[error("membership: too many learner members in cluster")]
@@ -45,25 +46,25 @@ pub enum MembershipError {
          all members to etcd 3.5 first; or stop them all, and then start this program on each data dir",
         peer_urls.join(",")
     )]
-    MemberTooOld { id: u64, peer_urls: Vec<String>, version: String },
+    MemberTooOld { id: MemberId, peer_urls: Vec<String>, version: String },
     #[error("member {id:x} has already been bootstrapped: {}", MembershipError::DataLoss { id: *id, kind: DataLoss::Wiped })]
-    AlreadyBootstrapped { id: u64 },
+    AlreadyBootstrapped { id: MemberId },
     #[error(
         "member {id:x} has lost acknowledged log entries, so it must not vote: {kind}. {}", replace_member(*id)
     )]
-    DataLoss { id: u64, kind: DataLoss },
+    DataLoss { id: MemberId, kind: DataLoss },
     #[error(
         "{id:x} found data inconsistency with peers: {evidence}. It may hold the only copy of some writes, so first follow \
          \"A diverged member\" in docs/recovery.md. If the other members have your data and a quorum, replace this one. Move \
          its data dir aside and keep it, run `etcdctl member remove {id:x}` and `etcdctl member add`, and start it with a new \
          data dir and --initial-cluster-state=existing"
     )]
-    Diverged { id: u64, evidence: Divergence },
+    Diverged { id: MemberId, evidence: Divergence },
     #[error(
         "member {id:x} is already running at {url}: this data dir is a copy of that member's, and two members with one id would vote \
          twice. To add another member, run `etcdctl member add` and start it with a new data dir"
     )]
-    Duplicate { id: u64, url: String },
+    Duplicate { id: MemberId, url: String },
     #[error("cannot join the cluster with the peer URLs {urls}: {source}")]
     NotEnrolled { urls: String, source: crate::Error },
     #[error(
@@ -73,14 +74,14 @@ pub enum MembershipError {
          Otherwise replace it. {}",
         marker_path(Marker::UnlistedPeer), replace_member(*id)
     )]
-    UnlistedPeer { id: u64 },
+    UnlistedPeer { id: MemberId },
     #[error(
         "member {id:x} has another name or other URLs than at its last start, which had --force-new-cluster too, and its cluster \
          has other voters. To rejoin that cluster, remove the flag. Only to form a separate cluster, from a copy or because the others \
          are lost, delete {}",
         marker_path(Marker::Forced)
     )]
-    ForcedCopy { id: u64 },
+    ForcedCopy { id: MemberId },
     #[error(
         "this member was restored without --initial-cluster, as a cluster of one, but its own --initial-cluster names \
          {named} members. Restore each member again with its --name, its --initial-advertise-peer-urls and the whole \
@@ -119,7 +120,7 @@ pub enum DataLoss {
         "its log ends at entry {last}, but it acknowledged entry {acknowledged} to leader {leader:x}, so its data dir was \
          wiped or rolled back"
     )]
-    Truncated { last: u64, acknowledged: u64, leader: u64 },
+    Truncated { last: u64, acknowledged: u64, leader: MemberId },
     #[error(
         "an earlier start has learned that it has served clients before, and now no peer answers (to bootstrap a new, empty cluster, \
          delete {})",

@@ -7,6 +7,7 @@ use crate::{
 use oxetcd_consensus::WalError;
 use oxetcd_datadir::{DatadirError, members::Refusal};
 use oxetcd_gotext::os::error_text;
+use oxetcd_machine::MemberId;
 use std::{io, path::PathBuf};
 
 /// Why the data directory cannot be used.
@@ -48,7 +49,7 @@ pub enum DataError {
         "the engine holds the data of another cluster: member {id:x} of the write-ahead log in {} is not in it",
         wal_dir.display()
     )]
-    OtherCluster { id: u64, wal_dir: PathBuf },
+    OtherCluster { id: MemberId, wal_dir: PathBuf },
     #[error(
         "the data dir has layout version {version:?}, this program knows up to 3.7. To convert data of etcd 3.8, such as \
          a restored backup, run that release's `etcdutl migrate --data-dir DIR --target-version 3.7`. If etcd 3.8 still \
@@ -73,7 +74,7 @@ pub enum DataError {
     V2Store(#[from] oxetcd_v2::DecodeError),
     /// A read found the database damaged. The error itself goes to the client, so only its message is kept.
     #[error("member {id:x} cannot read its database: {message}. {}", replace_member(*id))]
-    Damaged { id: u64, message: String },
+    Damaged { id: MemberId, message: String },
     #[error("{} needs {needed} bytes of disk space, and the device has {free}", path.display())]
     ExportNoSpace { path: PathBuf, needed: u64, free: u64 },
     #[error("there was not enough time to write it")]
@@ -111,5 +112,5 @@ pub enum ConfChangeError {
     Context(#[from] serde_json::Error),
     /// The message and its context name different members.
     #[error("it names member {0:x} and member {1:x}")]
-    MemberMismatch(u64, u64),
+    MemberMismatch(MemberId, MemberId),
 }

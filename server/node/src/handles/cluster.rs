@@ -11,7 +11,7 @@ use crate::{
     log_client::LogClient,
 };
 use oxetcd_api::etcdserverpb::ResponseHeader;
-use oxetcd_machine::Member;
+use oxetcd_machine::{Member, MemberId};
 use oxetcd_peer::Peers;
 
 /// Lists and changes the members. With auth enabled, changes need the root role. They return the members
@@ -49,7 +49,7 @@ impl<'a> Cluster<'a> {
     }
 
     /// Removes a member.
-    pub async fn remove(self, context: &Context, id: u64) -> Result<Vec<Member>, Error> {
+    pub async fn remove(self, context: &Context, id: MemberId) -> Result<Vec<Member>, Error> {
         context.require_admin_to_propose(self.authorizer).await?;
         membership::remove(self.log, self.cluster, id).await
     }
@@ -58,7 +58,7 @@ impl<'a> Cluster<'a> {
     pub async fn update(
         self,
         context: &Context,
-        id: u64,
+        id: MemberId,
         peer_urls: Vec<String>,
     ) -> Result<Vec<Member>, Error> {
         context.require_admin_to_propose(self.authorizer).await?;
@@ -66,14 +66,14 @@ impl<'a> Cluster<'a> {
     }
 
     /// Makes a learner a voter. A follower forwards the request, with the caller's token, to the leader.
-    pub async fn promote(self, context: &Context, id: u64) -> Result<Vec<Member>, Error> {
+    pub async fn promote(self, context: &Context, id: MemberId) -> Result<Vec<Member>, Error> {
         context.require_admin_to_propose(self.authorizer).await?;
         membership::promote(self.database, self.log, self.cluster, id, context.token()).await
     }
 
     /// Checks that a learner could be promoted now. Only the leader can tell; others fail with
     /// [`Error::NotLeader`].
-    pub async fn check_promotable(self, id: u64) -> Result<(), Error> {
+    pub async fn check_promotable(self, id: MemberId) -> Result<(), Error> {
         membership::may_promote(self.log, self.cluster, id).await?.then_some(()).ok_or(Error::NotLeader)
     }
 
@@ -95,7 +95,7 @@ impl<'a> Cluster<'a> {
     }
 
     /// Whether a member with this id has been removed.
-    pub fn is_removed(self, id: u64) -> bool {
+    pub fn is_removed(self, id: MemberId) -> bool {
         self.cluster.is_removed(id)
     }
 

@@ -21,7 +21,7 @@ use oxetcd_api::etcdserverpb::{
     HashKvResponse, HashResponse, RangeRequest, ResponseHeader, StatusResponse, alarm_request::AlarmAction,
     downgrade_request::DowngradeAction,
 };
-use oxetcd_machine::Downgrade;
+use oxetcd_machine::{Downgrade, MemberId};
 use oxetcd_metrics::Metrics;
 use oxetcd_mvcc::internal::HashPair;
 use std::{io, sync::Arc, time::Instant};
@@ -68,13 +68,13 @@ impl Maintenance<'_> {
         let progress = self.log.progress();
         let size = self.database.size();
         let Downgrade { target_version, enabled } = self.cluster.downgrade().unwrap_or_default();
-        let no_leader = (progress.leader == 0).then(|| Error::NoLeader.to_string());
+        let no_leader = progress.leader.is_none().then(|| Error::NoLeader.to_string());
         Ok(StatusResponse {
             header: self.writes.complete_header(None),
             version: oxetcd_config::VERSION.to_owned(),
             db_size: size.total_bytes as i64,
             db_size_in_use: size.in_use_bytes as i64,
-            leader: progress.leader,
+            leader: MemberId::or_zero(progress.leader),
             raft_index: progress.committed,
             raft_term: progress.term,
             raft_applied_index: progress.applied,
@@ -133,9 +133,9 @@ impl Maintenance<'_> {
     }
 
     /// Transfers leadership to the voter `target`. This member must be the leader.
-    pub async fn move_leader(self, context: &Context, target: u64) -> Result<(), Error> {
+    pub async fn move_leader(self, context: &Context, target: MemberId) -> Result<(), Error> {
         context.require_admin(self.authorizer).await?;
-        if self.log.progress().leader != self.log.member_id() {
+        if self.log.progress().leader != Some(self.log.member_id()) {
             return Err(Error::NotLeader);
         }
         if self.cluster.member(target).is_none_or(|member| member.is_learner) {

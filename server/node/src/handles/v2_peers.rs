@@ -17,7 +17,7 @@ use crate::{
 };
 use futures::future::join_all;
 use http::StatusCode;
-use oxetcd_machine::{Member, meta::version_parts};
+use oxetcd_machine::{Member, MemberId, meta::version_parts};
 use std::time::Duration;
 
 /// The first version of etcd without v2 support.
@@ -99,7 +99,7 @@ fn name(member: &Member) -> String {
 }
 
 /// Queries member `id`, and returns `None` if it does not respond.
-async fn ask(log: &LogClient, cluster: &ClusterView, id: u64) -> Option<Support> {
+async fn ask(log: &LogClient, cluster: &ClusterView, id: MemberId) -> Option<Support> {
     let timeout = log.leadership().election.max(MIN_TIMEOUT);
     let supported = cluster.ask(id, PeerRequest::get(V2_SUPPORTED).within(timeout)).await.ok()?;
     if supported.status == StatusCode::OK {

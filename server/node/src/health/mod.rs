@@ -14,6 +14,7 @@ pub(crate) use report::MemberReport;
 use crate::{cluster_view::ClusterView, log_client::LogClient};
 use oxetcd_config::Config;
 use oxetcd_leadership::DiskMonitor;
+use oxetcd_machine::MemberId;
 use parking_lot::Mutex;
 use std::{
     sync::{
@@ -32,7 +33,7 @@ pub(crate) struct Health {
     disk: Mutex<DiskMonitor>,
     priority: i64,
     /// The successor and the reason of the last handover because of the disk.
-    demotions: watch::Sender<(u64, String)>,
+    demotions: watch::Sender<(MemberId, String)>,
     /// The term in which this member last received a `move-leader` request.
     moved_in: AtomicU64,
     stopping: CancellationToken,
@@ -105,12 +106,12 @@ impl Health {
     }
 
     /// Records that this member has given up the leadership because of its disk.
-    pub(crate) fn demote(&self, successor: u64, reason: &str) {
+    pub(crate) fn demote(&self, successor: MemberId, reason: &str) {
         self.disk.lock().demote(self.began.elapsed());
         self.demotions.send_replace((successor, reason.to_owned()));
     }
 
-    pub(crate) fn demotions(&self) -> watch::Receiver<(u64, String)> {
+    pub(crate) fn demotions(&self) -> watch::Receiver<(MemberId, String)> {
         self.demotions.subscribe()
     }
 

@@ -5,7 +5,8 @@ use super::Health;
 use crate::peer::{PeerRequest, routes::MEMBER_REPORT};
 use futures::future::join_all;
 use http::StatusCode;
-use serde::{Deserialize, Serialize};
+use oxetcd_machine::{ClusterId, MemberId};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::sync::atomic::Ordering;
 use tokio::time::Instant;
 
@@ -13,13 +14,14 @@ use tokio::time::Instant;
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct MemberReport {
-    cluster_id: u64,
-    pub(crate) id: u64,
+    cluster_id: ClusterId,
+    pub(crate) id: MemberId,
     pub(crate) term: u64,
-    pub(crate) leader: u64,
+    #[serde(serialize_with = "write_leader", deserialize_with = "read_leader")]
+    pub(crate) leader: Option<MemberId>,
     pub(crate) applied: u64,
     /// The members that its transport is connected to.
-    pub(crate) connected: Vec<u64>,
+    pub(crate) connected: Vec<MemberId>,
     /// The latency of its WAL's syncs, once known.
     pub(crate) sync_ms: Option<u64>,
     /// How long its raft loop has made no progress, as when its disk hangs.
@@ -30,6 +32,15 @@ pub(crate) struct MemberReport {
     pub(crate) may_lead: bool,
     /// Whether it knows that an operator has recently chosen the leader.
     pub(crate) is_leader_pinned: bool,
+}
+
+/// In a report, 0 stands for "no leader".
+fn write_leader<S: Serializer>(leader: &Option<MemberId>, serializer: S) -> Result<S::Ok, S::Error> {
+    MemberId::or_zero(*leader).serialize(serializer)
+}
+
+fn read_leader<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<MemberId>, D::Error> {
+    u64::deserialize(deserializer).map(MemberId::unless_zero)
 }
 
 impl Health {
@@ -58,7 +69,7 @@ impl Health {
     /// Whether this member and every other voter say that they have a leader. The result is cached for a
     /// quarter of an election timeout, so that concurrent callers share one survey.
     pub(crate) async fn do_all_have_leader(&self) -> bool {
-        if self.log.progress().leader == 0 {
+        if self.log.progress().leader.is_none() {
             return false;
         }
         let mut survey = self.leader_survey.lock().await;
@@ -67,14 +78,15 @@ impl Health {
         }
         let others = self.cluster.voters().into_iter().filter(|id| *id != self.cluster.member_id());
         let reports = join_all(others.map(|id| self.report_of(id))).await;
-        let result = reports.iter().all(|report| report.as_ref().is_some_and(|report| report.leader != 0));
+        let result =
+            reports.iter().all(|report| report.as_ref().is_some_and(|report| report.leader.is_some()));
         *survey = Some((Instant::now(), result));
         result
     }
 
     /// Fetches the report of member `id`. Returns `None` if that member does not respond, if it runs etcd or
     /// an earlier release, or if another process answers at its URL.
-    pub(crate) async fn report_of(&self, id: u64) -> Option<MemberReport> {
+    pub(crate) async fn report_of(&self, id: MemberId) -> Option<MemberReport> {
         let request =
             PeerRequest::post(MEMBER_REPORT, "application/json", "").within(self.log.leadership().election);
         let response =

@@ -8,6 +8,7 @@
 
 use super::Health;
 use futures::{StreamExt, stream::FuturesUnordered};
+use oxetcd_machine::MemberId;
 use std::{future::ready, time::Instant};
 use tokio::sync::Mutex;
 
@@ -45,10 +46,10 @@ impl Health {
         answers.filter(|follows| ready(*follows)).take(majority).count().await == majority
     }
 
-    async fn is_followed_by(&self, id: u64, term: u64) -> bool {
+    async fn is_followed_by(&self, id: MemberId, term: u64) -> bool {
         let report =
             if id == self.cluster.member_id() { Some(self.own_report()) } else { self.report_of(id).await };
-        report.is_some_and(|report| report.term == term && report.leader == self.cluster.member_id())
+        report.is_some_and(|report| report.term == term && report.leader == Some(self.cluster.member_id()))
     }
 }
 
@@ -71,7 +72,7 @@ mod tests {
             assert!(health.is_confirmed_by_poll(term, asked).await);
 
             node.0.sink.report(Event::Term(term + 1));
-            node.0.sink.report(Event::Leader { leader: 0, term: term + 1 });
+            node.0.sink.report(Event::Leader { leader: None, term: term + 1 });
             assert!(health.is_confirmed_by_poll(term, asked).await, "earlier questions share the poll");
             assert!(!health.is_confirmed_by_poll(term + 1, asked).await, "it proves no other term");
             assert!(

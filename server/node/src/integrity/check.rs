@@ -16,6 +16,7 @@ use oxetcd_api::etcdserverpb::{
     AlarmMember, AlarmRequest, AlarmType, InternalRaftRequest, alarm_request::AlarmAction,
 };
 use oxetcd_gate::{Host, NoSample, Rank, Wait};
+use oxetcd_machine::MemberId;
 use oxetcd_mvcc::{KeyValueHash, internal::HashPair};
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
@@ -37,7 +38,7 @@ pub(crate) async fn check_periodically(
             () = at(next_full) => true,
             () = at(next_compacted) => false,
         };
-        if integrity.log.leadership().seen().leader == integrity.log.member_id() {
+        if integrity.log.leadership().seen().leader == Some(integrity.log.member_id()) {
             if full { check_all_data(integrity).await } else { check_compacted(integrity, &mut agreed).await }
         } else if integrity.cluster.is_learner()
             && (full || last_compaction_differs(integrity, &mut agreed).await)
@@ -137,8 +138,8 @@ async fn answers_that_count(integrity: &Integrity, mut asked: Vec<Asked>, own: H
     asked
 }
 
-async fn may_run_etcd(host: &Integrity, id: u64) -> bool {
-    match host.members().into_iter().find(|peer| peer.id == id) {
+async fn may_run_etcd(host: &Integrity, id: MemberId) -> bool {
+    match host.members().into_iter().find(|peer| peer.id == id.get()) {
         Some(peer) => host.rank(&peer).await != Rank::Ours,
         None => true,
     }
@@ -200,7 +201,7 @@ async fn check_compacted(integrity: &Integrity, agreed: &mut i64) {
 }
 
 /// Formats hashes as `id=hash` pairs, for the log.
-fn by_member(hashes: impl Iterator<Item = (u64, u32)>) -> String {
+fn by_member(hashes: impl Iterator<Item = (MemberId, u32)>) -> String {
     hashes.map(|(member, hash)| format!("{member:x}={hash}")).collect::<Vec<_>>().join(",")
 }
 
@@ -263,18 +264,18 @@ fn compare_compacted(integrity: &Integrity, own: KeyValueHash, asked: &[Asked], 
 }
 
 /// Whether the alarm for member `id` has been applied.
-pub(super) fn is_raised(integrity: &Integrity, id: u64) -> bool {
-    let raised = AlarmMember { member_id: id, alarm: AlarmType::Corrupt as i32 };
+pub(super) fn is_raised(integrity: &Integrity, id: MemberId) -> bool {
+    let raised = AlarmMember { member_id: id.get(), alarm: AlarmType::Corrupt as i32 };
     integrity.database.machine().alarms().list(Some(AlarmType::Corrupt)).contains(&raised)
 }
 
 /// Raises the alarm for a member, unless it is raised already.
-pub(super) fn raise(integrity: &Integrity, id: u64) {
+pub(super) fn raise(integrity: &Integrity, id: MemberId) {
     if is_raised(integrity, id) {
         return;
     }
     let alarm = AlarmRequest {
-        member_id: id,
+        member_id: id.get(),
         action: AlarmAction::Activate as i32,
         alarm: AlarmType::Corrupt as i32,
     };

@@ -136,7 +136,7 @@ impl Integrity {
         self.hashing.finished_scans.fetch_add(1, Ordering::Relaxed);
         // A follower runs no periodic check: its scan is its whole part in the leader's. If that check is
         // given up, the leader reports it.
-        if self.log.leadership().seen().leader != self.log.member_id() {
+        if self.log.leadership().seen().leader != Some(self.log.member_id()) {
             self.metrics.server.corruption_check_abandoned.set(0);
         }
     }

@@ -27,14 +27,17 @@ use http::StatusCode;
 use oxetcd_gate::{
     Host, NoSample, OwnHash, Peer, Position, Rank, Refusal, Sample, Stop, Subject, Verdict, Wait,
 };
+use oxetcd_machine::MemberId;
 use std::time::Duration;
 
 impl Integrity {
     /// The error with which the member exits.
     pub(crate) fn error(&self, stop: Stop) -> FatalError {
         let error = match stop {
-            Stop::NoMajority => MembershipError::Diverged { id: self.id(), evidence: Divergence::NoMajority },
-            Stop::Refused(refusal) => markers::error(self.id(), refusal),
+            Stop::NoMajority => {
+                MembershipError::Diverged { id: self.log.member_id(), evidence: Divergence::NoMajority }
+            }
+            Stop::Refused(refusal) => markers::error(self.log.member_id(), refusal),
         };
         if matches!(error, MembershipError::Diverged { .. })
             && self.gate.as_ref().is_some_and(|gate| gate.is_restored)
@@ -48,7 +51,7 @@ impl Integrity {
 
 impl Host for Integrity {
     fn id(&self) -> u64 {
-        self.log.member_id()
+        self.log.member_id().get()
     }
 
     fn members(&self) -> Vec<Peer> {
@@ -60,7 +63,7 @@ impl Host for Integrity {
     }
 
     fn is_removed(&self, id: u64) -> bool {
-        self.cluster.is_removed(id)
+        self.cluster.is_removed(MemberId::new(id))
     }
 
     fn advertised_urls(&self, id: u64) -> Option<Vec<String>> {
@@ -131,7 +134,7 @@ impl Host for Integrity {
             let reply = self.cluster.peer_client().ask_any(&peer.urls, &request).await.ok()?;
             let report: MemberReport = serde_json::from_slice(&reply.body).ok()?;
             // A field that is 0 may be missing from the answer, or not be known yet.
-            let is_complete = report.id == peer.id && report.applied > 0 && report.term > 0;
+            let is_complete = report.id.get() == peer.id && report.applied > 0 && report.term > 0;
             is_complete.then_some(Position { index: report.applied, term: report.term })
         }
         .boxed()
@@ -139,7 +142,8 @@ impl Host for Integrity {
 
     fn has_removed<'a>(&'a self, peer: &'a Peer, id: u64, limit: Duration) -> BoxFuture<'a, Option<bool>> {
         async move {
-            let request = probe(id, peer.id, self.cluster.cluster_id()).within(limit);
+            let request =
+                probe(MemberId::new(id), MemberId::new(peer.id), self.cluster.cluster_id()).within(limit);
             match self.cluster.peer_client().ask_any(&peer.urls, &request).await.ok()?.status {
                 StatusCode::FORBIDDEN => Some(true),
                 StatusCode::NO_CONTENT => Some(false),
@@ -175,16 +179,16 @@ impl Host for Integrity {
     }
 
     fn report_waiting(&self, refusal: Refusal) {
-        let finding = markers::error(self.id(), refusal);
+        let finding = markers::error(self.log.member_id(), refusal);
         tracing::warn!(%finding, "waiting for a majority to confirm this member's data");
     }
 
     fn raise_alarm(&self, member: Option<u64>) {
-        raise(self, member.unwrap_or(CLUSTER));
+        raise(self, member.map_or(CLUSTER, MemberId::new));
     }
 
     fn has_alarm(&self, member: u64) -> bool {
-        is_raised(self, member)
+        is_raised(self, MemberId::new(member))
     }
 
     fn now(&self) -> Duration {

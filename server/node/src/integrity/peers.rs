@@ -12,6 +12,7 @@ use crate::peer::{
 use futures::FutureExt;
 use http::{HeaderName, HeaderValue, StatusCode};
 use oxetcd_gate::{Host, NO_RECORDS, NoSample, Peer, REVISION_TIMEOUTS, Rank, Sample, Wait, collect};
+use oxetcd_machine::{ClusterId, MemberId};
 use oxetcd_mvcc::{KeyValueHash, internal::HashPair};
 use serde::Deserialize;
 use serde_json::{Map, Value};
@@ -21,7 +22,7 @@ use tokio::time::{sleep, timeout};
 /// The result of querying one member.
 pub(super) struct Asked {
     /// The member.
-    pub(super) member: u64,
+    pub(super) member: MemberId,
     pub(super) is_learner: bool,
     /// Its hash, or why there is none.
     pub(super) answer: Result<Sample, NoSample>,
@@ -138,13 +139,17 @@ pub(super) async fn rank(client: &PeerClient, peer: &Peer) -> Rank {
 /// Asks all other members for their hashes at `revision`, for a periodic check.
 pub(super) async fn ask_all(integrity: &Integrity, revision: i64, wait: Wait) -> Vec<Asked> {
     let mut others = integrity.members();
-    others.retain(|other| other.id != integrity.log.member_id());
+    others.retain(|other| other.id != integrity.log.member_id().get());
     let query =
         |other| async move { (other, ask(integrity, other, revision, wait, Purpose::Alarm).await) }.boxed();
     let answers = collect(integrity, &others, Rank::Silent, &query, &|_| false).await;
     answers
         .into_iter()
-        .map(|(other, answer)| Asked { member: other.id, is_learner: other.is_learner, answer })
+        .map(|(other, answer)| Asked {
+            member: MemberId::new(other.id),
+            is_learner: other.is_learner,
+            answer,
+        })
         .collect()
 }
 
@@ -256,7 +261,7 @@ async fn falls_silent(client: &PeerClient, peer: &Peer) -> PeerRequestError {
 
 /// Builds the request for a peer's hash at `revision`. It must carry no `User-Agent`: the header's absence
 /// tells an oxetcd peer to respond with [`HashPair::legacy`].
-fn hash_request(cluster_id: u64, revision: i64) -> PeerRequest {
+fn hash_request(cluster_id: ClusterId, revision: i64) -> PeerRequest {
     let body = format!("{{\"revision\":{revision}}}");
     PeerRequest::get("/members/hashkv").with_body("application/json", body).within_cluster(cluster_id)
 }
@@ -321,7 +326,10 @@ mod tests {
                 assert!(!completes(integrity.clone(), COMPACTION_DELAY + POLL_INTERVAL + second).await);
                 assert!(is_reported());
                 if !leads {
-                    node.0.sink.report(Event::Leader { leader: integrity.log.member_id() + 1, term: 2 });
+                    node.0.sink.report(Event::Leader {
+                        leader: Some(MemberId::new(integrity.log.member_id().get() + 1)),
+                        term: 2,
+                    });
                 }
                 for revision in [NO_RECORDS, i64::MAX] {
                     assert!(

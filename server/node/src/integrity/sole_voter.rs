@@ -11,12 +11,15 @@ use super::{
     peers::{self, Purpose},
 };
 use oxetcd_gate::{CURRENT, Host, Rank, Wait};
+use oxetcd_machine::MemberId;
 
 /// Whether the difference between this sole voter and `learner` remains after both have verified their records.
 ///
 /// A learner that runs etcd has no checksum, so it is taken to be the damaged member if this voter passes.
-pub(super) async fn remains_unexplained(voter: &Integrity, learner: u64) -> bool {
-    let Some(learner) = voter.members().into_iter().find(|peer| peer.id == learner) else { return false };
+pub(super) async fn remains_unexplained(voter: &Integrity, learner: MemberId) -> bool {
+    let Some(learner) = voter.members().into_iter().find(|peer| peer.id == learner.get()) else {
+        return false;
+    };
     voter.database.verify().await.is_ok()
         && voter.rank(&learner).await == Rank::Ours
         && peers::ask(voter, &learner, CURRENT, Wait::WhileAlive, Purpose::Alarm).await.is_ok()

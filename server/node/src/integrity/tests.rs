@@ -3,7 +3,7 @@
 use super::{Integrity, deferred, peers::ask_all};
 use crate::startup::tests::{Outcome, with_member};
 use oxetcd_gate::{Gate, Host, NO_RECORDS, Settings, Wait};
-use oxetcd_machine::{Member, MemberChange};
+use oxetcd_machine::{Member, MemberChange, MemberId};
 use parking_lot::Mutex;
 use std::{sync::Arc, time::Duration};
 use tokio::{
@@ -42,7 +42,11 @@ impl Officials {
             });
             member
                 .log
-                .submit_change(MemberChange::Add(Member { id, peer_urls, ..Member::default() }))
+                .submit_change(MemberChange::Add(Member {
+                    id: MemberId::new(id),
+                    peer_urls,
+                    ..Member::default()
+                }))
                 .unwrap()
                 .await
                 .unwrap();

@@ -1,23 +1,24 @@
 //! Decides from the hashes which members are corrupt.
 
 use oxetcd_gate::Sample;
+use oxetcd_machine::MemberId;
 use oxetcd_mvcc::KeyValueHash;
 
 /// The member id that means the whole cluster, when no single member can be identified as corrupt.
-pub(crate) const CLUSTER: u64 = 0;
+pub(crate) const CLUSTER: MemberId = MemberId::new(0);
 
 /// A member found to be corrupt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Suspect {
     /// The member, or [`CLUSTER`].
-    pub(crate) member: u64,
+    pub(crate) member: MemberId,
     /// The evidence, for the log.
     pub(crate) why: &'static str,
 }
 
 /// The members that disagree with the majority of `members` members; [`CLUSTER`] when they disagree and there
 /// is no majority; empty when all hashes are the same.
-pub(crate) fn dissenters(hashes: &[(u64, u32)], members: usize) -> Vec<u64> {
+pub(crate) fn dissenters(hashes: &[(MemberId, u32)], members: usize) -> Vec<MemberId> {
     let Some(&(_, first)) = hashes.first() else { return Vec::new() };
     if hashes.iter().all(|(_, hash)| *hash == first) {
         return Vec::new();
@@ -32,9 +33,9 @@ pub(crate) fn dissenters(hashes: &[(u64, u32)], members: usize) -> Vec<u64> {
 /// Compares the leader's full hash with the followers'. The leader hashes twice: `before` querying them,
 /// and `after` applying everything committed by then, at revision `current`.
 pub(crate) fn of_all_data(
-    leader: u64,
+    leader: MemberId,
     (before, after, current): (KeyValueHash, KeyValueHash, i64),
-    others: &[(u64, Sample)],
+    others: &[(MemberId, Sample)],
     members: usize,
 ) -> Vec<Suspect> {
     let mut suspects = Vec::new();
@@ -55,7 +56,7 @@ pub(crate) fn of_all_data(
     // A hash covers the records since the last compaction, so another compact revision gives another hash.
     let comparable = others.iter().filter(|(_, other)| other.compact_revision == before.compact_revision);
     let others = comparable.map(|(member, other)| (*member, other.hash));
-    let hashes: Vec<(u64, u32)> = std::iter::once((leader, before.hash)).chain(others).collect();
+    let hashes: Vec<(MemberId, u32)> = std::iter::once((leader, before.hash)).chain(others).collect();
     for member in dissenters(&hashes, members) {
         let why = "same compact revision then hashes must match";
         if !suspects.iter().any(|suspect| suspect.member == member) {
@@ -68,6 +69,8 @@ pub(crate) fn of_all_data(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    const CLUSTER: u64 = super::CLUSTER.get();
 
     #[test]
     fn majority_hash_identifies_corrupt_members() {
@@ -92,7 +95,9 @@ mod tests {
             (&[(1, a), (2, b), (3, a), (4, b), (5, c)], 5, &[CLUSTER]),
         ];
         for (hashes, members, expected) in cases {
-            assert_eq!(dissenters(hashes, *members), *expected, "{hashes:x?} of {members}");
+            let hashes: Vec<_> = hashes.iter().map(|&(id, hash)| (MemberId::new(id), hash)).collect();
+            let found: Vec<u64> = dissenters(&hashes, *members).into_iter().map(MemberId::get).collect();
+            assert_eq!(found, *expected, "{hashes:x?} of {members}");
         }
     }
 
@@ -100,8 +105,8 @@ mod tests {
         KeyValueHash { hash, compact_revision, revision }
     }
 
-    const fn other(member: u64, hash: u32, compact_revision: i64, revision: i64) -> (u64, Sample) {
-        (member, Sample { hash, compact_revision, revision })
+    const fn other(member: u64, hash: u32, compact_revision: i64, revision: i64) -> (MemberId, Sample) {
+        (MemberId::new(member), Sample { hash, compact_revision, revision })
     }
 
     #[test]
@@ -123,8 +128,10 @@ mod tests {
             (good, vec![], vec![]),
         ];
         for (leader, others, expected) in cases {
-            let found: Vec<u64> =
-                of_all_data(1, leader, &others, 3).into_iter().map(|suspect| suspect.member).collect();
+            let found: Vec<u64> = of_all_data(MemberId::new(1), leader, &others, 3)
+                .into_iter()
+                .map(|suspect| suspect.member.get())
+                .collect();
             assert_eq!(found, expected, "{leader:?} {others:?}");
         }
     }

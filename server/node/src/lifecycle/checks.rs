@@ -9,7 +9,7 @@ use crate::{
     tls::Secure,
 };
 use oxetcd_config::{ClusterState, Config};
-use oxetcd_machine::{Machine, Member};
+use oxetcd_machine::{Machine, Member, MemberId};
 
 /// Loads the certificates and keys, except those that auto TLS would generate.
 ///
@@ -79,7 +79,7 @@ pub enum DataCheck {
 pub fn check_data(
     config: &Config,
     is_thorough: bool,
-    on_members: impl FnOnce(u64, &[Member]),
+    on_members: impl FnOnce(MemberId, &[Member]),
 ) -> Result<DataCheck, FatalError> {
     oxetcd_datadir::ensure_complete(&config.member.data_dir)?;
     let dry_run = DryRun::of(config);

@@ -18,7 +18,7 @@ use crate::{
 };
 use oxetcd_config::Config;
 use oxetcd_gate::restore::Decision;
-use oxetcd_machine::Member;
+use oxetcd_machine::{ClusterId, Member, MemberId};
 use oxetcd_metrics::Metrics;
 use oxetcd_storage::EngineFactory;
 use oxetcd_tls::ServerTls;
@@ -168,7 +168,7 @@ impl OpenedNode {
     }
 
     /// This member's id, its cluster's id, and the members that it knows of.
-    pub fn membership(&self) -> (u64, u64, Vec<Member>) {
+    pub fn membership(&self) -> (MemberId, ClusterId, Vec<Member>) {
         match &self.data {
             Data::Files(booted, _) => (
                 booted.member_id,

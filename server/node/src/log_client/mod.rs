@@ -22,6 +22,7 @@ use applied_waits::AppliedWaits;
 use futures::FutureExt;
 use oxetcd_api::etcdserverpb::ResponseHeader;
 use oxetcd_config::Config;
+use oxetcd_machine::{ClusterId, MemberId};
 use oxetcd_metrics::Metrics;
 use position::Position;
 use propose::RequestIds;
@@ -36,8 +37,8 @@ use waiters::Waiters;
 
 /// Proposes to the log, and tracks this member's position in it.
 pub(crate) struct LogClient {
-    member_id: u64,
-    cluster_id: u64,
+    member_id: MemberId,
+    cluster_id: ClusterId,
     limits: RequestLimits,
     log: Arc<dyn Log>,
     rules: ClusterRules,
@@ -53,8 +54,8 @@ pub(crate) struct LogClient {
 impl LogClient {
     pub(crate) fn new(
         config: &Config,
-        member_id: u64,
-        cluster_id: u64,
+        member_id: MemberId,
+        cluster_id: ClusterId,
         log: Arc<dyn Log>,
         rules: ClusterRules,
         shutdown: Shutdown,
@@ -76,7 +77,7 @@ impl LogClient {
         }
     }
 
-    pub(crate) fn member_id(&self) -> u64 {
+    pub(crate) fn member_id(&self) -> MemberId {
         self.member_id
     }
 
@@ -120,8 +121,8 @@ impl LogClient {
     /// A response header without a revision.
     pub(crate) fn header(&self) -> ResponseHeader {
         ResponseHeader {
-            cluster_id: self.cluster_id,
-            member_id: self.member_id,
+            cluster_id: self.cluster_id.get(),
+            member_id: self.member_id.get(),
             revision: 0,
             raft_term: self.position.term.load(Ordering::Relaxed),
         }

@@ -3,6 +3,7 @@
 use super::{LogClient, revocations::Revocations};
 use crate::log::{Committed, Entry, Event, Payload};
 use oxetcd_api::LeaseId;
+use oxetcd_machine::MemberId;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
 /// The state behind [`Progress`], and the flags that decide whether a request has to pass through the log.
@@ -33,8 +34,8 @@ pub(super) struct Position {
 pub struct Progress {
     /// Term of the log.
     pub term: u64,
-    /// Id of the leader; 0 when there is none.
-    pub leader: u64,
+    /// The leader, if there is one.
+    pub leader: Option<MemberId>,
     /// Index of the last entry known to be committed.
     pub committed: u64,
     /// Index of the last entry applied here. It can briefly exceed `committed` after a restart, or after a
@@ -48,7 +49,7 @@ impl LogClient {
         let position = &self.position;
         Progress {
             term: position.term.load(Ordering::Relaxed),
-            leader: position.leader.load(Ordering::Relaxed),
+            leader: MemberId::unless_zero(position.leader.load(Ordering::Relaxed)),
             committed: position.committed.load(Ordering::Relaxed),
             applied: position.applied.load(Ordering::Relaxed),
         }
@@ -133,11 +134,12 @@ impl LogClient {
             // this value to confirm itself relies on that order.
             Event::Term(term) => self.position.term.store(term, Ordering::Relaxed),
             Event::Leader { leader, term } => {
-                let previous = self.position.leader.swap(leader, Ordering::Relaxed);
-                self.metrics.leader_changed(previous, leader, leader == self.member_id);
+                let number = MemberId::or_zero(leader);
+                let previous = self.position.leader.swap(number, Ordering::Relaxed);
+                self.metrics.leader_changed(previous, number, leader == Some(self.member_id));
                 self.leadership.changed(leader, term);
-                if previous != leader {
-                    log_leader_change(self.member_id, previous, leader, term);
+                if previous != number {
+                    log_leader_change(self.member_id, MemberId::unless_zero(previous), leader, term);
                 }
             }
             Event::LocalReads(on) => self.position.sole_leader.store(on, Ordering::Release),
@@ -169,13 +171,19 @@ impl LogClient {
     }
 }
 
-/// Logs the change, also in etcd's words, which scripts count. 0 stands for no leader.
-fn log_leader_change(member: u64, previous: u64, leader: u64, term: u64) {
-    tracing::info!(leader = format!("{leader:x}"), term, terminal.routine = true, "leader changed");
+/// Logs the change, also in etcd's words, which scripts count.
+fn log_leader_change(member: MemberId, previous: Option<MemberId>, leader: Option<MemberId>, term: u64) {
+    tracing::info!(
+        leader = format!("{:x}", MemberId::or_zero(leader)),
+        term,
+        terminal.routine = true,
+        "leader changed"
+    );
     let change = match (previous, leader) {
-        (0, _) => format!("elected leader {leader:x}"),
-        (_, 0) => format!("lost leader {previous:x}"),
-        _ => format!("changed leader from {previous:x} to {leader:x}"),
+        (None, None) => return,
+        (None, Some(leader)) => format!("elected leader {leader:x}"),
+        (Some(previous), None) => format!("lost leader {previous:x}"),
+        (Some(previous), Some(leader)) => format!("changed leader from {previous:x} to {leader:x}"),
     };
     tracing::info!(terminal.routine = true, "raft.node: {member:x} {change} at term {term}");
 }

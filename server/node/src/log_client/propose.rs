@@ -7,7 +7,7 @@ use super::{
 use crate::Error;
 use bytes::Bytes;
 use oxetcd_api::etcdserverpb::{InternalRaftRequest, Request, RequestHeader};
-use oxetcd_machine::{MemberChange, Response};
+use oxetcd_machine::{MemberChange, MemberId, Response};
 use oxetcd_metrics::Refused;
 use prost::Message;
 use std::{
@@ -184,10 +184,10 @@ pub(super) struct RequestIds(AtomicU64);
 
 impl RequestIds {
     /// Ids of `member_id`, from now on.
-    pub(super) fn new(member_id: u64) -> Self {
+    pub(super) fn new(member_id: MemberId) -> Self {
         let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let time = (since_epoch.as_millis() as u64 & ((1 << 40) - 1)) << 8;
-        RequestIds(AtomicU64::new(member_id << 48 | time))
+        RequestIds(AtomicU64::new(member_id.get() << 48 | time))
     }
 
     /// The next id; never 0.
@@ -202,7 +202,7 @@ mod tests {
 
     #[test]
     fn request_ids_carry_the_member_and_never_repeat() {
-        let ids = RequestIds::new(0xabcd_ef01);
+        let ids = RequestIds::new(MemberId::new(0xabcd_ef01));
         let a = ids.next();
         let b = ids.next();
         assert!(a != b && a >> 48 == 0xef01 && b >> 48 == 0xef01);

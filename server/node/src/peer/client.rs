@@ -11,6 +11,7 @@ use hyper_util::{
     client::legacy::{Builder, Client},
     rt::{TokioExecutor, TokioTimer},
 };
+use oxetcd_machine::ClusterId;
 use oxetcd_peer::{PeerUrl, Proxies};
 use std::{fmt, time::Duration};
 use tokio::runtime::Handle;
@@ -130,7 +131,7 @@ impl PeerRequest {
     }
 
     /// Sets the cluster id, so that members of other clusters reject the request.
-    pub fn within_cluster(self, cluster_id: u64) -> Self {
+    pub fn within_cluster(self, cluster_id: ClusterId) -> Self {
         // Hex digits are always a valid header value.
         match HeaderValue::from_str(&format!("{cluster_id:x}")) {
             Ok(id) => self.with_header(HeaderName::from_static("x-etcd-cluster-id"), id),
@@ -306,7 +307,7 @@ mod tests {
         let (url, served) = member(Some("HTTP/1.1 404 Not Found\r\nContent-Length: 5\r\n\r\nnone\n")).await;
         let request = PeerRequest::get("/members/hashkv?x=1").with_body("application/json", "the end");
         let reply = PeerClient::new(Dialer::default())
-            .ask(&url, &request.within_cluster(0xab))
+            .ask(&url, &request.within_cluster(ClusterId::new(0xab)))
             .await
             .expect("an answer");
         assert_eq!((reply.status, reply.text().as_str()), (StatusCode::NOT_FOUND, "none"));

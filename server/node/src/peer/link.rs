@@ -1,6 +1,7 @@
 //! What the peer transport needs from the member, whatever its log.
 
 use crate::{log::Sink, log_client::LogClient};
+use oxetcd_machine::MemberId;
 use oxetcd_metrics::{Metrics, PeerMetrics};
 use oxetcd_peer::PeerObserver;
 use std::{
@@ -14,22 +15,22 @@ pub struct PeerLink {
     pub(crate) sink: Weak<dyn Sink>,
     pub(crate) client: Weak<LogClient>,
     /// This member's id.
-    pub(crate) id: u64,
+    pub(crate) id: MemberId,
     pub(crate) metrics: Arc<Metrics>,
 }
 
 impl PeerLink {
     /// Whether a member has been removed from the cluster.
-    pub fn is_removed(&self, id: u64) -> bool {
+    pub fn is_removed(&self, id: MemberId) -> bool {
         self.sink.upgrade().is_some_and(|sink| sink.state().members().is_removed(id))
     }
 
     /// Counts the traffic with a peer.
-    pub fn observer(&self, id: u64) -> Arc<dyn PeerObserver> {
+    pub fn observer(&self, id: MemberId) -> Arc<dyn PeerObserver> {
         // Drops the metrics of removed members. Scrapes do this too, but the member may never be scraped.
-        self.metrics.forget_removed(self.id, |id| self.is_removed(id));
-        let peer = self.metrics.network.peer(self.id, id);
-        Arc::new(Traffic { id, peer, metrics: self.metrics.clone() })
+        self.metrics.forget_removed(self.id.get(), |id| self.is_removed(MemberId::new(id)));
+        let peer = self.metrics.network.peer(self.id.get(), id.get());
+        Arc::new(Traffic { id: id.get(), peer, metrics: self.metrics.clone() })
     }
 }
 

@@ -75,6 +75,7 @@ mod tests {
     use super::*;
     use oxetcd_consensus::raftpb::ConfChangeType;
     use oxetcd_machine::Member;
+    use oxetcd_machine::MemberId;
     use prost::Message;
 
     fn entry(change: &ConfChange) -> Entry {
@@ -83,9 +84,10 @@ mod tests {
 
     #[test]
     fn conf_change_encoding_matches_etcd() -> Result<(), FatalError> {
-        let member = Member { id: 7, peer_urls: vec!["http://a:1".into()], ..Member::default() };
+        let member =
+            Member { id: MemberId::new(7), peer_urls: vec!["http://a:1".into()], ..Member::default() };
         let learner = Member { is_learner: true, ..member.clone() };
-        let update = MemberChange::Update { id: 7, peer_urls: member.peer_urls.clone() };
+        let update = MemberChange::Update { id: MemberId::new(7), peer_urls: member.peer_urls.clone() };
         let changes = [
             (
                 MemberChange::Add(member),
@@ -98,12 +100,12 @@ mod tests {
                 r#"{"id":7,"peerURLs":["http://a:1"],"isLearner":true}"#,
             ),
             (
-                MemberChange::Promote(7),
+                MemberChange::Promote(MemberId::new(7)),
                 ConfChangeType::ConfChangeAddNode,
                 r#"{"id":7,"peerURLs":[],"isPromote":true}"#,
             ),
             (update, ConfChangeType::ConfChangeUpdateNode, r#"{"id":7,"peerURLs":["http://a:1"]}"#),
-            (MemberChange::Remove(7), ConfChangeType::ConfChangeRemoveNode, ""),
+            (MemberChange::Remove(MemberId::new(7)), ConfChangeType::ConfChangeRemoveNode, ""),
         ];
         for (change, kind, context) in changes {
             let raft = encode(5, change.clone());
@@ -123,7 +125,10 @@ mod tests {
         };
         // Go encodes a nil slice as null.
         let promote = of(7, r#"{"id":7,"peerURLs":null,"isPromote":true}"#);
-        assert_eq!(decode(&entry(&promote)).map(|(_, change)| change).ok(), Some(MemberChange::Promote(7)));
+        assert_eq!(
+            decode(&entry(&promote)).map(|(_, change)| change).ok(),
+            Some(MemberChange::Promote(MemberId::new(7)))
+        );
         assert!(decode(&entry(&of(7, r#"{"id":8,"peerURLs":[]}"#))).is_err());
         assert!(decode(&entry(&of(7, "{"))).is_err());
     }

@@ -34,7 +34,7 @@ use crate::{
 use bytes::Bytes;
 use inbox::{Input, Mail};
 use oxetcd_consensus::node::{PeerProgress, Status};
-use oxetcd_machine::MemberChange;
+use oxetcd_machine::{MemberChange, MemberId};
 use std::time::Instant;
 use tokio::sync::oneshot;
 
@@ -70,16 +70,27 @@ impl Log for RaftLog {
         !self.inbox.reads.take_expired(deadline).is_empty()
     }
 
-    fn transfer_leadership(&self, to: u64) {
-        self.inbox.send(Input::TransferLeader(to));
+    fn transfer_leadership(&self, to: MemberId) {
+        self.inbox.send(Input::TransferLeader(to.get()));
     }
 
     fn replication(&self) -> oneshot::Receiver<Replication> {
         self.status(|Status { id, leader, progress, .. }| {
             let convert = |PeerProgress { id, matched, next, recently_active, learner, snapshot_pending }| {
-                MemberProgress { id, matched, next, recently_active, learner, snapshot_pending }
+                MemberProgress {
+                    id: MemberId::new(id),
+                    matched,
+                    next,
+                    recently_active,
+                    learner,
+                    snapshot_pending,
+                }
             };
-            Replication { id, leader, progress: progress.into_iter().map(convert).collect() }
+            Replication {
+                id: MemberId::new(id),
+                leader: MemberId::unless_zero(leader),
+                progress: progress.into_iter().map(convert).collect(),
+            }
         })
     }
 

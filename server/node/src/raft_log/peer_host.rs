@@ -11,7 +11,7 @@ use oxetcd_consensus::{
     internal::shed,
     raftpb::{self, MessageType},
 };
-use oxetcd_machine::v2_is_for_tree;
+use oxetcd_machine::{MemberId, v2_is_for_tree};
 use oxetcd_peer::{OutgoingSnapshot, PeerHost, PeerObserver};
 use prost::Message as _;
 use std::{io, path::PathBuf, sync::Arc};
@@ -50,8 +50,12 @@ impl PeerHost for MemberHost {
             MessageType::MsgAppResp => self.member.metrics.appends.confirmed(message.from()),
             _ => {}
         }
-        let is_listed =
-            |id| self.member.sink.upgrade().is_some_and(|sink| sink.state().members().get(id).is_some());
+        let is_listed = |id| {
+            self.member
+                .sink
+                .upgrade()
+                .is_some_and(|sink| sink.state().members().get(MemberId::new(id)).is_some())
+        };
         self.gate.receive(message, &is_listed);
     }
 
@@ -80,7 +84,7 @@ impl PeerHost for MemberHost {
     }
 
     fn is_removed(&self, id: u64) -> bool {
-        self.member.is_removed(id)
+        self.member.is_removed(MemberId::new(id))
     }
 
     fn has_v2(&self) -> bool {
@@ -114,7 +118,7 @@ impl PeerHost for MemberHost {
     }
 
     fn observer(&self, id: u64) -> Arc<dyn PeerObserver> {
-        self.member.observer(id)
+        self.member.observer(MemberId::new(id))
     }
 
     fn session(&self) -> Option<u64> {

@@ -23,6 +23,7 @@ use oxetcd_consensus::{
     replica::{self, Host, Work},
 };
 use oxetcd_gate::Refusal;
+use oxetcd_machine::MemberId;
 use oxetcd_metrics::Metrics;
 use oxetcd_peer::Peers;
 use std::{
@@ -232,9 +233,10 @@ impl RaftLoop {
         let server = &self.metrics.server;
         match event {
             replica::Event::Term(term) => sink.report(Event::Term(term)),
-            replica::Event::Leader(state) => {
-                sink.report(Event::Leader { leader: state.leader, term: self.replica.node().term() })
-            }
+            replica::Event::Leader(state) => sink.report(Event::Leader {
+                leader: MemberId::unless_zero(state.leader),
+                term: self.replica.node().term(),
+            }),
             replica::Event::LocalReads(on) => sink.report(Event::LocalReads(on)),
             replica::Event::LateHeartbeat => {
                 server.heartbeat_send_failures.inc_by(self.peers.ids().len() as u64)
@@ -255,7 +257,7 @@ fn data_entry(entry: raftpb::Entry) -> Entry {
 
 /// Replaces `error` by its cause if the log is inconsistent with the leader's.
 fn explain(node: &Node, error: FatalError) -> FatalError {
-    let id = node.id();
+    let id = MemberId::new(node.id());
     if let Some(peer) = node.unlisted_peer() {
         tracing::warn!(
             peer = format!("{peer:x}"),
@@ -264,7 +266,7 @@ fn explain(node: &Node, error: FatalError) -> FatalError {
         return MembershipError::UnlistedPeer { id }.into();
     }
     if let Some(LostEntries { leader, confirmed, last }) = node.lost_entries() {
-        let kind = DataLoss::Truncated { last, acknowledged: confirmed, leader };
+        let kind = DataLoss::Truncated { last, acknowledged: confirmed, leader: MemberId::new(leader) };
         return MembershipError::DataLoss { id, kind }.into();
     }
     let diverged = |index| MembershipError::Diverged { id, evidence: Divergence::Entry { index } }.into();
@@ -378,7 +380,7 @@ mod tests {
             log.drops_all.store(true, Ordering::Relaxed);
             let mut proposals = vec![
                 client.submit_v2(Request::default(), None)?,
-                client.submit_change(MemberChange::Remove(1))?,
+                client.submit_change(MemberChange::Remove(MemberId::new(1)))?,
             ];
             for fill in kinds {
                 let mut request = InternalRaftRequest::default();

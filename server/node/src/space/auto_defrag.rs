@@ -7,6 +7,7 @@
 
 use crate::{cluster_view::ClusterView, database::Database, overload::background};
 use oxetcd_config::AutoDefragConfig;
+use oxetcd_machine::MemberId;
 use oxetcd_storage::Size;
 use std::{sync::Arc, time::Duration};
 use tokio::time::sleep;
@@ -90,7 +91,7 @@ pub(crate) async fn monitor(database: &Arc<Database>, cluster: &ClusterView, con
         if database.compaction_finished(revision).await.is_err() {
             return;
         }
-        let member_ids: Vec<u64> = cluster.members().iter().map(|member| member.id).collect();
+        let member_ids: Vec<MemberId> = cluster.members().iter().map(|member| member.id).collect();
         sleep(stagger_delay(cluster.member_id(), &member_ids, database.size().in_use_bytes)).await;
         // Writes may have reused the space meanwhile, or an operator may have begun a defragmentation.
         if !policy.is_due(database.size()) || database.is_defragmenting() {
@@ -108,7 +109,7 @@ pub(crate) async fn monitor(database: &Arc<Database>, cluster: &ClusterView, con
 }
 
 /// How long member `own_id` waits, so that the members with lower ids can finish first.
-fn stagger_delay(own_id: u64, member_ids: &[u64], in_use_bytes: u64) -> Duration {
+fn stagger_delay(own_id: MemberId, member_ids: &[MemberId], in_use_bytes: u64) -> Duration {
     let earlier_members = member_ids.iter().filter(|id| **id < own_id).count();
     let slot = SLOT_MIN + Duration::from_secs(in_use_bytes / COPY_BYTES_PER_SECOND);
     slot * earlier_members as u32
@@ -177,7 +178,7 @@ mod tests {
 
     #[test]
     fn members_get_consecutive_slots_in_the_order_of_their_ids() {
-        let ids = [0xc, 0xa, 0xb];
+        let ids = [0xc, 0xa, 0xb].map(MemberId::new);
         let seconds = |in_use_bytes| ids.map(|id| stagger_delay(id, &ids, in_use_bytes).as_secs());
         assert_eq!(seconds(0), [10, 0, 5]);
         assert_eq!(seconds(200 * MIB), [30, 0, 15]);

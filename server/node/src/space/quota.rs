@@ -151,7 +151,7 @@ pub(crate) fn defragment_if_still_full(database: &Database, quota_bytes: u64) {
 /// Raises the NOSPACE alarm for this member.
 async fn raise(log: &LogClient) {
     let alarm = AlarmRequest {
-        member_id: log.member_id(),
+        member_id: log.member_id().get(),
         action: AlarmAction::Activate as i32,
         alarm: AlarmType::Nospace as i32,
     };

@@ -27,6 +27,7 @@ use crate::{
 };
 use crossbeam_channel::Sender;
 use oxetcd_config::Config;
+use oxetcd_machine::{ClusterId, MemberId};
 use oxetcd_metrics::Metrics;
 use oxetcd_peer::{PeerConfig, PeerHost, Peers};
 use oxetcd_watch::Hub;
@@ -202,12 +203,12 @@ impl Components {
 /// The peer transport, with no peers added yet.
 fn transport(
     config: &Config,
-    (id, cluster_id): (u64, u64),
+    (id, cluster_id): (MemberId, ClusterId),
     host: Arc<dyn PeerHost>,
     dialer: &Dialer,
 ) -> Peers {
     let urls = config.cluster.advertise_peer.iter().map(ToString::to_string).collect();
-    let mut options = PeerConfig::new(id, cluster_id, urls, oxetcd_config::VERSION);
+    let mut options = PeerConfig::new(id.get(), cluster_id.get(), urls, oxetcd_config::VERSION);
     options.dial_timeout = Duration::from_secs(1) + config.raft.election_timeout();
     options.read_timeout = config.raft.read_timeout;
     options.write_timeout = config.raft.write_timeout;
@@ -216,9 +217,9 @@ fn transport(
 }
 
 /// Sets the metrics that never change.
-fn set_constant_metrics(metrics: &Metrics, config: &Config, member_id: u64, engine: &str) {
+fn set_constant_metrics(metrics: &Metrics, config: &Config, member_id: MemberId, engine: &str) {
     let server = &metrics.server;
-    server.identify(member_id, oxetcd_config::VERSION);
+    server.identify(member_id.get(), oxetcd_config::VERSION);
     metrics.queues.identify_engine(engine);
     server.quota_bytes.set(config.storage.quota_bytes.map_or(-1, |bytes| bytes as i64));
     for (gate, on) in config.features.list() {

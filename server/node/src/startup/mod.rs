@@ -29,7 +29,7 @@ use crate::{
 use oxetcd_config::{ClusterState, Config};
 use oxetcd_datadir::{EngineOptions, index_cache::IndexCache};
 use oxetcd_lease::LeaseConfig;
-use oxetcd_machine::Machine;
+use oxetcd_machine::{ClusterId, Machine, MemberId};
 use oxetcd_metrics::Metrics;
 use oxetcd_mvcc::Compaction;
 use oxetcd_peer::PeerHost;
@@ -78,8 +78,8 @@ pub(crate) type PlugIn<'a> =
 
 /// A log and the state that it has loaded.
 struct Parts {
-    member_id: u64,
-    cluster_id: u64,
+    member_id: MemberId,
+    cluster_id: ClusterId,
     machine: Machine,
     /// A compaction that was interrupted.
     compaction: Option<Compaction>,

@@ -20,7 +20,7 @@ use oxetcd_api::etcdserverpb::{
     watch_request::RequestUnion,
 };
 use oxetcd_config::Config;
-use oxetcd_machine::{Machine, Member, MemberChange};
+use oxetcd_machine::{ClusterId, Machine, Member, MemberChange, MemberId};
 use oxetcd_metrics::Metrics;
 use oxetcd_storage::{Buffer, Memory};
 use parking_lot::Mutex;
@@ -35,7 +35,7 @@ use std::{
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
-const ID: u64 = 7;
+const ID: MemberId = MemberId::new(7);
 const TERM: u64 = 1;
 
 /// The log of a sole member, which commits each proposal at once and stores nothing.
@@ -96,11 +96,11 @@ impl Log for MemoryLog {
         }
     }
 
-    fn transfer_leadership(&self, _: u64) {}
+    fn transfer_leadership(&self, _: MemberId) {}
 
     fn replication(&self) -> oneshot::Receiver<Replication> {
         let (sender, receiver) = oneshot::channel();
-        let _ = sender.send(Replication { id: ID, leader: ID, progress: Vec::new() });
+        let _ = sender.send(Replication { id: ID, leader: Some(ID), progress: Vec::new() });
         receiver
     }
 
@@ -221,7 +221,7 @@ fn parts(
     let gate = PeerGate::new(config, inbox.clone(), None, false).0;
     Ok(Parts {
         member_id: ID,
-        cluster_id: 1,
+        cluster_id: ClusterId::new(1),
         machine: Machine::open(buffer, super::lease_config(config), oxetcd_mvcc::Store::open)?.0,
         compaction: None,
         log,
@@ -254,7 +254,7 @@ async fn with_member_and_flags(
     let sink = member.sink.clone();
     log.sink.get_or_init(|| Arc::downgrade(&sink));
     sink.report(Event::Term(TERM));
-    sink.report(Event::Leader { leader: ID, term: TERM });
+    sink.report(Event::Leader { leader: Some(ID), term: TERM });
     member.log.submit_change(MemberChange::Add(Member { id: ID, ..Member::default() }))?.await?;
     assert!(log.append(Payload::Data(Bytes::new())).is_ok());
 

@@ -103,7 +103,7 @@ pub(crate) fn run(
         }
         // A joining member's log does not name its peers yet.
         for remote in &booted.remotes {
-            member.cluster.transport().add(remote.id, &remote.peer_urls);
+            member.cluster.transport().add(remote.id.get(), &remote.peer_urls);
         }
         admit_peers(&member.integrity, gate.clone(), booted.node.commit(), senders);
         let raft = RaftLoop {

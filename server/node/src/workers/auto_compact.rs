@@ -30,7 +30,7 @@ impl AutoCompact {
             // This may be out of date. A deposed leader's proposal is harmless, because its target is old
             // enough whoever proposes it, and every member checks it against its store when it applies the
             // entry.
-            let leads = self.log.progress().leader == self.log.member_id();
+            let leads = self.log.progress().leader == Some(self.log.member_id());
             let current = self.database.machine().store().revision();
             if let Some(revision) = self.schedule.due(self.began.elapsed(), current, leads) {
                 self.compact(revision).await;

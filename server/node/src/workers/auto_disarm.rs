@@ -9,6 +9,7 @@ use crate::{Error, database::Database, log_client::LogClient, space::quota::has_
 use oxetcd_api::etcdserverpb::{
     AlarmMember, AlarmRequest, AlarmType, InternalRaftRequest, alarm_request::AlarmAction,
 };
+use oxetcd_machine::MemberId;
 use std::{sync::Arc, time::Duration};
 
 /// How often a member with the alarm checks its size.
@@ -51,11 +52,11 @@ impl AutoDisarm {
         let machine = self.database.machine();
         let mut alarms = machine.alarms().list(Some(AlarmType::Nospace));
         alarms.retain(|alarm| {
-            let is_gone = || machine.members().get(alarm.member_id).is_none();
-            if alarm.member_id == me {
+            let is_gone = || machine.members().get(MemberId::new(alarm.member_id)).is_none();
+            if alarm.member_id == me.get() {
                 has_room(in_use_bytes, self.quota_bytes)
             } else {
-                leader == me && is_gone()
+                leader == Some(me) && is_gone()
             }
         });
         alarms

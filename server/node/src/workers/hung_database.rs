@@ -6,6 +6,7 @@
 
 use super::slow_disk::LeadershipTransfer;
 use crate::{database::Database, log_client::LogClient};
+use oxetcd_machine::MemberId;
 use std::time::Duration;
 
 const INTERVAL: Duration = Duration::from_millis(500);
@@ -56,8 +57,8 @@ pub(crate) async fn watch_database(
 
 /// Chooses a successor, if this member leads. The successor is a voter that has applied more than this
 /// member, and all that was `committed` at the previous check.
-async fn successor(log: &LogClient, transfer: &LeadershipTransfer, committed: u64) -> Option<u64> {
-    let leads = || log.progress().leader == log.member_id();
+async fn successor(log: &LogClient, transfer: &LeadershipTransfer, committed: u64) -> Option<MemberId> {
+    let leads = || log.progress().leader == Some(log.member_id());
     let answers = if leads() { transfer.ask_voters().await } else { Vec::new() };
     let needed = committed.max(log.progress().applied + 1);
     let able =

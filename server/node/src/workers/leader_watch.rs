@@ -2,6 +2,7 @@
 //! that can no longer get a response, with the reason.
 
 use crate::{cluster_view::ClusterView, log_client::LogClient};
+use oxetcd_machine::MemberId;
 use oxetcd_metrics::Metrics;
 use std::{
     sync::Arc,
@@ -43,8 +44,8 @@ fn expire(log: &LogClient, cluster: &ClusterView, metrics: &Metrics) {
 }
 
 /// Whether this member has been connected to the leader since `began`; or, if it leads itself, to a majority.
-fn connected(log: &LogClient, cluster: &ClusterView, leader: u64, began: Instant) -> bool {
-    let since = |id: u64| cluster.connected_since(id).is_some_and(|since| since < began);
+fn connected(log: &LogClient, cluster: &ClusterView, leader: MemberId, began: Instant) -> bool {
+    let since = |id: MemberId| cluster.connected_since(id).is_some_and(|since| since < began);
     if leader != log.member_id() {
         return since(leader);
     }

@@ -10,6 +10,7 @@ use oxetcd_api::{
     KeyRange,
     etcdserverpb::{AlarmMember, AlarmType, RangeRequest},
 };
+use oxetcd_machine::MemberId;
 use oxetcd_metrics::Metrics;
 use oxetcd_mvcc::Store;
 use oxetcd_watch::Hub;
@@ -50,7 +51,7 @@ fn look_at_member(metrics: &Metrics, database: &Database, log: &LogClient) {
     let server = &metrics.server;
     let mvcc = &metrics.mvcc;
     let Progress { committed, applied, leader, .. } = log.progress();
-    server.has_leader.set(i64::from(leader != 0));
+    server.has_leader.set(i64::from(leader.is_some()));
     server.proposals_committed.set(committed as i64);
     server.proposals_applied.set(applied as i64);
     server.proposals_pending.set(log.waiters().len() as i64);
@@ -90,7 +91,7 @@ fn look_at_alarms(metrics: &Metrics, database: &Database, seen: &mut HashSet<Ala
     seen.extend(&raised);
     seen.retain(|alarm| {
         let kind = AlarmType::try_from(alarm.alarm).map_or("UNKNOWN", |kind| kind.as_str_name());
-        let stays = raised.contains(alarm) || machine.members().get(alarm.member_id).is_some();
+        let stays = raised.contains(alarm) || machine.members().get(MemberId::new(alarm.member_id)).is_some();
         match stays {
             true => metrics.server.set_alarm(alarm.member_id, kind, raised.contains(alarm)),
             false => metrics.server.forget_alarm(alarm.member_id, kind),
@@ -100,12 +101,12 @@ fn look_at_alarms(metrics: &Metrics, database: &Database, seen: &mut HashSet<Ala
 }
 
 /// Exports the known members, including this one, and drops the series of removed ones.
-fn look_at_members(metrics: &Metrics, database: &Database, member_id: u64) {
+fn look_at_members(metrics: &Metrics, database: &Database, member_id: MemberId) {
     let machine = database.machine();
     for known in machine.members().list() {
-        metrics.network.set_known(member_id, known.id, true);
+        metrics.network.set_known(member_id.get(), known.id.get(), true);
     }
-    metrics.forget_removed(member_id, |id| machine.members().is_removed(id));
+    metrics.forget_removed(member_id.get(), |id| machine.members().is_removed(MemberId::new(id)));
 }
 
 fn sample_queues(metrics: &Metrics, database: &Database, log: &LogClient) {

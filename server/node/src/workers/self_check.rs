@@ -37,7 +37,7 @@ pub(crate) async fn check_self(
     let mut progressed_at = Instant::now();
     loop {
         timer.tick().await;
-        let has_leader = log.progress().leader != 0;
+        let has_leader = log.progress().leader.is_some();
         let has_progressed = health.take_progress();
         if has_progressed {
             progressed_at = Instant::now();

@@ -10,6 +10,7 @@ use crate::{
 use futures::future::join_all;
 use oxetcd_config::Config;
 use oxetcd_leadership::{SlowLeader, Successor};
+use oxetcd_machine::MemberId;
 use oxetcd_metrics::Metrics;
 use std::{
     sync::Arc,
@@ -46,7 +47,7 @@ impl LeadershipTransfer {
             let Some(own_ms) = self.measure() else { continue };
             let still_leads = || {
                 let now = self.log.progress();
-                now.leader == self.log.member_id() && now.term == before.term
+                now.leader == Some(self.log.member_id()) && now.term == before.term
             };
             let is_due = is_enabled && SlowLeader::is_slow(own_ms) && Instant::now() >= next_attempt;
             let answers = if is_due && still_leads() { self.ask_voters().await } else { Vec::new() };
@@ -64,7 +65,11 @@ impl LeadershipTransfer {
                 );
             } else {
                 let wal_dir = config.member.wal_path();
-                self.transfer_to(to, &format!("{cause}: check the disk of {}", wal_dir.display())).await;
+                self.transfer_to(
+                    MemberId::new(to),
+                    &format!("{cause}: check the disk of {}", wal_dir.display()),
+                )
+                .await;
             }
         }
     }
@@ -103,7 +108,7 @@ impl LeadershipTransfer {
     fn successors(&self, answers: &[(MemberReport, Duration)], committed: u64) -> Vec<Successor> {
         let successor = |(report, round_trip): &(MemberReport, Duration)| {
             self.could_take_over(report, committed).then_some(Successor {
-                id: report.id,
+                id: report.id.get(),
                 sync_ms: report.sync_ms?,
                 round_trip_ms: round_trip.as_millis() as u64,
                 priority: report.priority,
@@ -112,7 +117,7 @@ impl LeadershipTransfer {
         answers.iter().filter_map(successor).collect()
     }
 
-    pub(super) async fn transfer_to(&self, to: u64, reason: &str) {
+    pub(super) async fn transfer_to(&self, to: MemberId, reason: &str) {
         tracing::warn!(to = format!("{to:x}"), reason, "transferring the leadership because of a slow disk");
         if let Err(error) = transfer(&self.log, to, self.log.limits().request_timeout).await {
             return tracing::warn!(%error, "leadership transfer failed");

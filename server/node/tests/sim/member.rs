@@ -12,7 +12,7 @@ use bytes::Bytes;
 use oxetcd_api::etcdserverpb::RangeRequest;
 use oxetcd_consensus::raftpb::{ConfChange, ConfChangeType, ConfState, Entry};
 use oxetcd_lease::LeaseConfig;
-use oxetcd_machine::{Machine, MemberChange, Response};
+use oxetcd_machine::{Machine, MemberChange, MemberId, Response};
 use oxetcd_mvcc::Progress;
 use oxetcd_node::protocol::{self, DecidedChange, Payload, apply, snapshots::Snapshots};
 use oxetcd_sim::{Check, Command, Context, Random, mix, mix_bytes};
@@ -180,10 +180,12 @@ impl oxetcd_sim::Machine for Member {
     fn change_members(&mut self, entry: &Entry, change: Option<&ConfChange>, members: &ConfState) -> Check {
         let machine = self.shared.machine.load();
         let change = change.map(|change| match (change.r#type(), change.node_id()) {
-            (ConfChangeType::ConfChangeRemoveNode, id) => MemberChange::Remove(id),
-            (_, id) if machine.members().get(id).is_some() => MemberChange::Promote(id),
+            (ConfChangeType::ConfChangeRemoveNode, id) => MemberChange::Remove(MemberId::new(id)),
+            (_, id) if machine.members().get(MemberId::new(id)).is_some() => {
+                MemberChange::Promote(MemberId::new(id))
+            }
             (_, id) => MemberChange::Add(oxetcd_machine::Member {
-                id,
+                id: MemberId::new(id),
                 is_learner: members.learners.contains(&id),
                 ..Default::default()
             }),

@@ -5,11 +5,12 @@ use oxetcd_api::etcdserverpb::{
     MemberPromoteResponse, MemberRemoveRequest, MemberRemoveResponse, MemberUpdateRequest,
     MemberUpdateResponse,
 };
+use oxetcd_machine::MemberId;
 use oxetcd_node::{Context, Error, Node};
 
 fn message(member: oxetcd_machine::Member) -> Member {
     Member {
-        id: member.id,
+        id: member.id.get(),
         name: member.name,
         peer_ur_ls: member.peer_urls,
         client_ur_ls: member.client_urls,
@@ -48,7 +49,7 @@ pub(super) async fn remove(
     context: &Context,
     request: MemberRemoveRequest,
 ) -> Result<MemberRemoveResponse, Error> {
-    let members = messages(node.cluster().remove(context, request.id).await?);
+    let members = messages(node.cluster().remove(context, MemberId::new(request.id)).await?);
     Ok(MemberRemoveResponse { header: Some(node.cluster().header()), members })
 }
 
@@ -57,7 +58,8 @@ pub(super) async fn update(
     context: &Context,
     request: MemberUpdateRequest,
 ) -> Result<MemberUpdateResponse, Error> {
-    let members = messages(node.cluster().update(context, request.id, request.peer_ur_ls).await?);
+    let members =
+        messages(node.cluster().update(context, MemberId::new(request.id), request.peer_ur_ls).await?);
     Ok(MemberUpdateResponse { header: Some(node.cluster().header()), members })
 }
 
@@ -66,6 +68,6 @@ pub(super) async fn promote(
     context: &Context,
     request: MemberPromoteRequest,
 ) -> Result<MemberPromoteResponse, Error> {
-    let members = messages(node.cluster().promote(context, request.id).await?);
+    let members = messages(node.cluster().promote(context, MemberId::new(request.id)).await?);
     Ok(MemberPromoteResponse { header: Some(node.cluster().header()), members })
 }

@@ -11,6 +11,7 @@ use oxetcd_api::{
     v3lockpb::{LockRequest, LockResponse, UnlockRequest, UnlockResponse},
 };
 use oxetcd_concurrency::Mutex;
+use oxetcd_machine::MemberId;
 use oxetcd_mvcc::check::Invalid;
 use oxetcd_node::{Context, Encoded, Error, Node};
 use oxetcd_transport::server::unary;
@@ -141,7 +142,7 @@ table! {
     "/etcdserverpb.Maintenance/HashKV" =>
         write!(|call, pb::HashKvRequest { revision }| call.node.maintenance().hash_kv(call.context, revision));
     "/etcdserverpb.Maintenance/MoveLeader" => write!(|call, pb::MoveLeaderRequest { target_id }| {
-        call.node.maintenance().move_leader(call.context, target_id).map_ok(|()| pb::MoveLeaderResponse::default())
+        call.node.maintenance().move_leader(call.context, MemberId::new(target_id)).map_ok(|()| pb::MoveLeaderResponse::default())
     });
     "/etcdserverpb.Maintenance/Downgrade" =>
         write!(|call, request| call.node.maintenance().downgrade(call.context, request));

@@ -176,7 +176,7 @@ async fn a_forced_start_keeps_requests_but_no_membership_changes_beyond_the_comm
         cluster.put_everywhere("key", "old").await;
         cluster.stop_each(&all).await;
         let dir = cluster.member(0).data_dir();
-        let own_id = oxetcd_datadir::Survivor::from_wal(&dir, None).unwrap().member_id;
+        let own_id = oxetcd_datadir::Survivor::from_wal(&dir, None).unwrap().member_id.get();
         let removal = ConfChange {
             r#type: Some(ConfChangeType::ConfChangeRemoveNode.into()),
             node_id: Some(own_id),

@@ -1,6 +1,7 @@
 //! Errors that keep a dry run from starting, trying the takeover, or comparing hashes. None of them means
 //! that the migration would fail.
 
+use oxetcd_machine::MemberId;
 use rustix::io::Errno;
 use std::{
     io,
@@ -73,7 +74,7 @@ pub(super) enum Obstacle {
     #[error("a learner gives no hash")]
     Learner,
     #[error("member {id:x} runs, but was not reached: {}", attempts.join("; "))]
-    NotReached { id: u64, attempts: Vec<String> },
+    NotReached { id: MemberId, attempts: Vec<String> },
     #[error(transparent)]
     Tls(#[from] oxetcd_tls::TlsError),
     #[error(transparent)]

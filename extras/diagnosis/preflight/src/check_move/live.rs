@@ -6,6 +6,7 @@ use oxetcd_api::etcdserverpb::{HashKvRequest, Metadata, StatusRequest, StatusRes
 use oxetcd_client::{Client, Code};
 use oxetcd_config::Config;
 use oxetcd_consensus::{OsDisk, Wal, WalError};
+use oxetcd_machine::MemberId;
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -54,7 +55,7 @@ impl LiveMember {
         if attempts.is_empty() {
             attempts.push("it listens only within its own network namespace".to_owned());
         }
-        Err(Obstacle::NotReached { id: owner.node_id(), attempts })
+        Err(Obstacle::NotReached { id: MemberId::new(owner.node_id()), attempts })
     }
 
     async fn connect(endpoint: &str, quota_bytes: Option<u64>, options: &Options) -> Result<Self, Obstacle> {

@@ -31,6 +31,7 @@ use opener::Opened;
 use options::{Options, USAGE};
 use oxetcd_config::{Config, Exit};
 use oxetcd_diagnosis::Severity;
+use oxetcd_machine::MemberId;
 use report::{Report, progress};
 use resources::Resources;
 use rustix::process::Signal;
@@ -138,7 +139,7 @@ async fn dry_run(config: &Config, options: &mut Options, report: &mut Report) {
                         record::examine(
                             config,
                             options.settings.are_in_effect(),
-                            owner.node_id(),
+                            MemberId::new(owner.node_id()),
                             &served,
                             report,
                         )

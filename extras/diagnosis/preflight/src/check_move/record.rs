@@ -3,6 +3,7 @@
 //! A mismatch never leads to the verdict "refused", because NAT or a proxy may explain it.
 
 use super::report::Report;
+use oxetcd_machine::MemberId;
 
 use crate::served::Served;
 use oxetcd_config::{Config, Url};
@@ -18,7 +19,7 @@ const STEP: &str = "Give the dry run and oxetcd all of the member's settings, un
 pub(super) async fn examine(
     config: &Config,
     are_in_effect: bool,
-    id: u64,
+    id: MemberId,
     served: &Served,
     report: &mut Report,
 ) {

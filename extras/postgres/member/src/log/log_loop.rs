@@ -9,7 +9,7 @@ use super::{
 };
 use crate::DatastoreError;
 use oxetcd_datastore::{self as datastore, FollowerStatus, Leader, Output, Replica};
-use oxetcd_machine::MemberChange;
+use oxetcd_machine::{MemberChange, MemberId};
 use oxetcd_node::{
     FatalError, LogLink,
     log::{Committed, Entry, Event, MemberProgress, Payload, Read, Replication},
@@ -26,7 +26,7 @@ const EVICTION_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The log loop; see the module's header.
 pub(crate) struct LogLoop {
-    pub(crate) id: u64,
+    pub(crate) id: MemberId,
     pub(crate) replica: Replica<Read>,
     pub(crate) membership: Membership,
     pub(crate) calls: Calls,
@@ -40,7 +40,7 @@ pub(crate) struct LogLoop {
 struct Worker {
     parts: LogLoop,
     started: Instant,
-    leader: u64,
+    leader: Option<MemberId>,
     term: u64,
     delivered: u64,
     discovered: Leader,
@@ -61,7 +61,7 @@ impl LogLoop {
             delivered: self.member.applied(),
             parts: self,
             started: now,
-            leader: 0,
+            leader: None,
             term: 0,
             discovered: Leader::default(),
             led_at: now,
@@ -120,7 +120,7 @@ impl Worker {
                 }
             }
             Mail::Undelivered(message) => replica.undelivered(now, message),
-            Mail::Transfer(to) => replica.transfer(to),
+            Mail::Transfer(to) => replica.transfer(to.get()),
             Mail::Replication(response) => drop(response.send(self.replication())),
             Mail::Fail(error) => return Err(error),
             Mail::Stop => {
@@ -149,7 +149,7 @@ impl Worker {
             match output {
                 Output::Call(call) => self.parts.calls.start(call),
                 Output::Send(to, message) => {
-                    messages.push(wrap(self.parts.id, to, self.parts.replica.sessions(to), &message))
+                    messages.push(wrap(self.parts.id.get(), to, self.parts.replica.sessions(to), &message))
                 }
                 Output::Discovered(leader) => self.discover(leader),
                 Output::Deliver { first_index, term, entries } => {
@@ -158,7 +158,7 @@ impl Worker {
                     self.deliver(first_index, term, entries)?;
                 }
                 Output::Release(index, reads) => self.parts.member.release_reads(index, reads),
-                Output::Leader { id, term } => self.leader_changed(id, term),
+                Output::Leader { id, term } => self.leader_changed(MemberId::unless_zero(id), term),
                 Output::Rejected(id) => self.parts.member.reject(id),
                 Output::Stop(stop) => return Err(DatastoreError::from(stop).into()),
             }
@@ -197,11 +197,11 @@ impl Worker {
         let LogLoop { id, membership, replica, .. } = &mut self.parts;
         let is_learner = membership.members.get(id).is_some_and(|member| member.is_learner);
         let can_lead = !is_learner && !membership.removed.contains(id) && self.stop_by.is_none();
-        replica.set_members(membership.members.keys().copied().collect(), can_lead);
+        replica.set_members(membership.members.keys().map(|id| id.get()).collect(), can_lead);
     }
 
     fn discover(&mut self, leader: Leader) {
-        if !self.parts.membership.removed.contains(&leader.id) {
+        if !self.parts.membership.removed.contains(&MemberId::new(leader.id)) {
             self.parts.member.peers.add(leader.id, &leader.peer_urls);
             if leader != self.discovered {
                 self.parts.member.peers.update(leader.id, &leader.peer_urls);
@@ -210,7 +210,7 @@ impl Worker {
         }
     }
 
-    fn leader_changed(&mut self, leader: u64, term: u64) {
+    fn leader_changed(&mut self, leader: Option<MemberId>, term: u64) {
         if std::mem::replace(&mut self.term, term) != term {
             self.parts.member.sink.report(Event::Term(term));
         }
@@ -222,7 +222,7 @@ impl Worker {
         // A leader that resigns for shutdown keeps its term in the engine, so that it can still flush. Its
         // successor's flush fences it off.
         if self.stop_by.is_none() {
-            self.parts.engine.set_leader_term((leader == self.parts.id).then_some(term));
+            self.parts.engine.set_leader_term((leader == Some(self.parts.id)).then_some(term));
         }
     }
 
@@ -230,7 +230,7 @@ impl Worker {
     /// they do through an election. After that they fail at once.
     fn update_availability(&mut self, now: Instant) {
         let LogLoop { calls, member, replica, .. } = &mut self.parts;
-        if self.leader != 0 {
+        if self.leader.is_some() {
             self.led_at = now;
             calls.forget_failures();
         }
@@ -246,6 +246,7 @@ impl Worker {
     fn evict(&mut self) {
         let Some((_, followers)) = self.parts.replica.followers() else { return };
         for FollowerStatus { id, silence, .. } in followers {
+            let id = MemberId::new(id);
             let is_gone = silence > self.parts.member_timeout
                 && self.parts.member.sink.state().members().get(id).is_some_and(|member| {
                     !member.name.is_empty()
@@ -267,7 +268,11 @@ impl Worker {
         };
         let mut all = Vec::new();
         if let Some((last, followers)) = self.parts.replica.followers() {
-            all.extend(followers.iter().filter_map(|other| progress(other.id, other.index, other.is_active)));
+            all.extend(
+                followers
+                    .iter()
+                    .filter_map(|other| progress(MemberId::new(other.id), other.index, other.is_active)),
+            );
             all.extend(progress(self.parts.id, last, true));
             all.sort_by_key(|member| member.id);
         }
@@ -279,7 +284,7 @@ impl Worker {
         let LogLoop { calls, replica, member, engine, election_timeout: limit, .. } = self.parts;
         if failure.is_some() {
             engine.set_leader_term(None);
-            member.sink.report(Event::Leader { leader: 0, term: self.term });
+            member.sink.report(Event::Leader { leader: None, term: self.term });
             member.sink.report(Event::Available(false));
         }
         let stopped = async move {

@@ -6,7 +6,7 @@
 use bytes::{Buf, BufMut, Bytes};
 use oxetcd_consensus::raftpb::{self, ConfState};
 use oxetcd_datastore::Entry;
-use oxetcd_machine::{Member, MemberChange, MemberRefusal, MemberSet, Members};
+use oxetcd_machine::{ClusterId, Member, MemberChange, MemberId, MemberRefusal, MemberSet, Members};
 use oxetcd_node::{ConfChangeError, FatalError, conf_change, log::DecidedChange};
 use prost::Message;
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,15 +21,15 @@ pub(super) fn encode(id: u64, change: MemberChange, max_learners: usize) -> Entr
 /// The id under which the member with these peer URLs registers as a reader, so that the database keeps the
 /// old rows that it still needs.
 pub(crate) fn reader_id(peer_urls: &[String]) -> u64 {
-    oxetcd_datadir::member_id(peer_urls, "reader")
+    oxetcd_datadir::member_id(peer_urls, "reader").get()
 }
 
 /// The members as of the last delivered entry. The state machine may be behind, and waiting for it would hold
 /// up heartbeats.
 #[derive(Clone)]
 pub(crate) struct Membership {
-    pub(super) members: BTreeMap<u64, Member>,
-    pub(super) removed: BTreeSet<u64>,
+    pub(super) members: BTreeMap<MemberId, Member>,
+    pub(super) removed: BTreeSet<MemberId>,
 }
 
 impl Membership {
@@ -42,10 +42,11 @@ impl Membership {
     }
 
     /// The id of the member that has one of `peer_urls`; otherwise one that was never used in this cluster.
-    pub(crate) fn id_for(&self, peer_urls: &[String], cluster_id: u64) -> u64 {
+    pub(crate) fn id_for(&self, peer_urls: &[String], cluster_id: ClusterId) -> MemberId {
         let known =
             self.members.values().find(|member| member.peer_urls.iter().any(|url| peer_urls.contains(url)));
-        let is_unused = |id: &u64| *id != 0 && !self.members.contains_key(id) && !self.removed.contains(id);
+        let is_unused =
+            |id: &MemberId| id.get() != 0 && !self.members.contains_key(id) && !self.removed.contains(id);
         let mut ids = (0_u64..)
             .map(|attempt| oxetcd_datadir::member_id(peer_urls, &format!("{cluster_id:x}-{attempt}")));
         known.map(|member| member.id).or_else(|| ids.find(is_unused)).unwrap_or_default()
@@ -59,7 +60,7 @@ impl Membership {
         let (encoded, change) = conf_change::decode(&entry)?;
         let mut verdict =
             MemberSet::new(self.members.values(), self.removed.iter().copied()).check(&change, max_learners);
-        if verdict.is_ok() && matches!(change, MemberChange::Remove(id) if self.voters() == [id]) {
+        if verdict.is_ok() && matches!(change, MemberChange::Remove(id) if self.voters() == [id.get()]) {
             verdict = Err(MemberRefusal::LastVoter);
         }
         if verdict.is_ok() {
@@ -71,11 +72,11 @@ impl Membership {
     }
 
     fn voters(&self) -> Vec<u64> {
-        self.members.values().filter(|member| !member.is_learner).map(|member| member.id).collect()
+        self.members.values().filter(|member| !member.is_learner).map(|member| member.id.get()).collect()
     }
 
     fn learners(&self) -> Vec<u64> {
-        self.members.values().filter(|member| member.is_learner).map(|member| member.id).collect()
+        self.members.values().filter(|member| member.is_learner).map(|member| member.id.get()).collect()
     }
 
     fn make(&mut self, change: MemberChange) {

@@ -19,7 +19,7 @@ pub(crate) use peer_host::DatastoreHost;
 
 use bytes::Bytes;
 use oxetcd_datastore::{Entry, Message, SessionIds};
-use oxetcd_machine::MemberChange;
+use oxetcd_machine::{MemberChange, MemberId};
 use oxetcd_node::{
     FatalError,
     log::{CheckpointTime, Log, Read, Replication, Sink, Stopped},
@@ -44,7 +44,7 @@ enum Mail {
         message: Message,
     },
     Undelivered(Message),
-    Transfer(u64),
+    Transfer(MemberId),
     Replication(oneshot::Sender<Replication>),
     /// The engine cannot continue.
     Fail(FatalError),
@@ -123,7 +123,7 @@ impl Log for DatastoreLog {
         let _ = self.mailbox.send(Mail::Read(read));
     }
 
-    fn transfer_leadership(&self, to: u64) {
+    fn transfer_leadership(&self, to: MemberId) {
         let _ = self.mailbox.send(Mail::Transfer(to));
     }
 

@@ -6,6 +6,7 @@ use super::{Mail, Mailbox};
 use futures::{FutureExt, future::BoxFuture};
 use oxetcd_consensus::raftpb::{self, MessageType};
 use oxetcd_datastore::{Message, SessionIds};
+use oxetcd_machine::MemberId;
 use oxetcd_node::PeerLink;
 use oxetcd_peer::{OutgoingSnapshot, PeerHost, PeerObserver};
 use oxetcd_storage_cached::CachedEngine;
@@ -72,7 +73,7 @@ impl PeerHost for DatastoreHost {
     fn snapshot_sent(&self, _: u64, _: bool) {}
 
     fn is_removed(&self, id: u64) -> bool {
-        self.member.is_removed(id)
+        self.member.is_removed(MemberId::new(id))
     }
 
     fn session(&self) -> Option<u64> {
@@ -100,7 +101,7 @@ impl PeerHost for DatastoreHost {
     }
 
     fn observer(&self, id: u64) -> Arc<dyn PeerObserver> {
-        self.member.observer(id)
+        self.member.observer(MemberId::new(id))
     }
 
     fn declares_failover(&self) -> bool {
