@@ -1,11 +1,11 @@
-//! Peer capabilities: which log entry formats a peer can read, and whether it takes part in fast failovers.
+//! Peer capabilities: which formats of entries and snapshots a peer can read, and whether it takes part in fast failovers.
 //!
 //! Writes of the v2 API have their own log entry format. etcd 3.6 dropped that format, and stops when it
 //! finds such an entry. So v2 entries are sent only to peers that can read them: peers older than 3.6, and
 //! peers that declare the ability in every request and response. [`PeerHost`](crate::PeerHost) says which
 //! messages contain such entries.
 
-use crate::headers::{FAILOVER, READS_V2, SERVER_VERSION, Version, text};
+use crate::headers::{FAILOVER, READS_BLOCKS, READS_V2, SERVER_VERSION, Version, text};
 use http::HeaderMap;
 use oxetcd_gotext::version::major_minor;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
@@ -22,6 +22,7 @@ const NOT_ABLE: u8 = 2;
 pub(crate) struct Ability {
     v2: AtomicU8,
     failover: AtomicBool,
+    blocks: AtomicBool,
 }
 
 impl Ability {
@@ -37,11 +38,16 @@ impl Ability {
         self.failover.load(Ordering::Relaxed)
     }
 
+    pub(crate) fn reads_blocks(&self) -> bool {
+        self.blocks.load(Ordering::Relaxed)
+    }
+
     /// Updates the state from the headers of a request or response.
     pub(crate) fn learn(&self, headers: &HeaderMap) {
         if let Some(able) = declared(headers) {
             self.v2.store(if able { ABLE } else { NOT_ABLE }, Ordering::Relaxed);
             self.failover.store(headers.contains_key(FAILOVER), Ordering::Relaxed);
+            self.blocks.store(headers.contains_key(READS_BLOCKS), Ordering::Relaxed);
         }
     }
 }

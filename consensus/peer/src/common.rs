@@ -76,6 +76,7 @@ impl Common {
         all.insert(headers::MIN_CLUSTER_VERSION, HeaderValue::from_static(headers::OLDEST_CLUSTER));
         all.insert(headers::CLUSTER_ID, cluster_id_value.clone());
         all.insert(headers::READS_V2, HeaderValue::from_static("true"));
+        all.insert(headers::READS_BLOCKS, HeaderValue::from_static("true"));
         if host.declares_failover() {
             all.insert(headers::FAILOVER, HeaderValue::from_static("true"));
         }

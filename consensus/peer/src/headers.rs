@@ -11,6 +11,8 @@ pub(crate) const PEER_URLS: HeaderName = HeaderName::from_static("x-peerurls");
 pub(crate) const RAFT_TO: HeaderName = HeaderName::from_static("x-raft-to");
 /// The sender reads v2 API entries, whatever its version. Not an etcd header.
 pub(crate) const READS_V2: HeaderName = HeaderName::from_static("x-etcd-reads-v2");
+/// The sender takes a snapshot's database in blocks, which may be compressed. Not an etcd header.
+pub(crate) const READS_BLOCKS: HeaderName = HeaderName::from_static("x-oxetcd-snapshot-blocks");
 /// The sender [declares fast failover](crate::PeerHost::declares_failover). Not an etcd header.
 pub(crate) const FAILOVER: HeaderName = HeaderName::from_static("x-oxetcd-failover");
 /// The [session](crate::PeerHost::session) of a member that requests a stream. Not an etcd header.

@@ -46,7 +46,7 @@ where
         return probing();
     }
     let method = match path {
-        "/raft" | "/raft/snapshot" => Method::POST,
+        "/raft" | snapshot::PATH | snapshot::BLOCKS_PATH => Method::POST,
         _ if path.starts_with("/raft/stream/") => Method::GET,
         _ => return text(StatusCode::NOT_FOUND, "404 page not found"),
     };
@@ -59,13 +59,14 @@ where
         Err(why) => text(StatusCode::PRECONDITION_FAILED, &why.to_string()),
         Ok(()) => match path {
             "/raft" => post(registry, request).await,
-            "/raft/snapshot" => receive_snapshot(registry, request).await,
+            snapshot::PATH | snapshot::BLOCKS_PATH => receive_snapshot(registry, request).await,
             _ => stream(registry, path, request.headers()),
         },
     };
     if let Some(version) = version {
         answer.headers_mut().insert(SERVER_VERSION, version);
         answer.headers_mut().insert(READS_V2, HeaderValue::from_static("true"));
+        answer.headers_mut().insert(headers::READS_BLOCKS, HeaderValue::from_static("true"));
         if registry.common.host.declares_failover() {
             answer.headers_mut().insert(headers::FAILOVER, HeaderValue::from_static("true"));
         }
@@ -250,13 +251,13 @@ async fn take(
     received: Received,
     mut receiving: Receiving,
 ) -> Result<Answer, ReceiveError> {
-    let message = received.message.clone();
+    let (message, wire_bytes) = (received.message.clone(), received.wire_bytes);
     let saved = received.save().await?;
     receiving.is_complete = true;
     let from = Id(message.from());
     let took = receiving.begun.elapsed();
     tracing::info!(from = %from, bytes = saved.bytes, ?took, "received a snapshot");
-    receiving.observer.received(saved.bytes);
+    receiving.observer.received(wire_bytes);
     receiving.observer.snapshot_written(saved.took, saved.sync);
     Ok(step(&registry, message))
 }

@@ -1,6 +1,6 @@
 //! Receives a database into a temporary file, which is renamed once it is complete and durable.
 
-use super::{LENGTH_HEADER, STALL_TIMEOUT};
+use super::{BLOCKS_PATH, LENGTH_HEADER, blocks::Decoder, input::Input};
 use crate::{
     codec::{CodecError, MessageDecoder, SNAPSHOT_MESSAGE_LIMIT_BYTES},
     headers::Rejection,
@@ -8,7 +8,6 @@ use crate::{
 use bytes::{Bytes, BytesMut};
 use http::{Request, StatusCode};
 use http_body::Body;
-use http_body_util::BodyExt;
 use oxetcd_consensus::raftpb::{Message, MessageType};
 use oxetcd_hooks::{CodePath, Limit};
 use std::{
@@ -21,7 +20,6 @@ use tokio::{
     fs::{self, File},
     io::AsyncWriteExt,
     task::JoinHandle,
-    time::timeout,
 };
 
 /// Size of the write buffer.
@@ -70,6 +68,8 @@ impl ReceiveError {
 /// A fully received snapshot. Its database is still a temporary file, and may not be durable.
 pub(crate) struct Received {
     pub(crate) message: Message,
+    /// The length of the request's body.
+    pub(crate) wire_bytes: u64,
     path: PathBuf,
     file: File,
     temp: TempFile,
@@ -97,8 +97,9 @@ where
     B::Error: fmt::Display,
 {
     let announced = request.headers().get(LENGTH_HEADER).and_then(|value| value.to_str().ok()?.parse().ok());
-    let mut input = Input { body: request.into_body() };
-    let (message, rest) = read_message(&mut input).await?;
+    let blocks = (request.uri().path() == BLOCKS_PATH).then(Decoder::default);
+    let mut input = Input::new(request.into_body());
+    let message = read_message(&mut input).await?;
     if message.r#type() != MessageType::MsgSnap {
         return Err(ReceiveError::WrongType);
     }
@@ -108,7 +109,7 @@ where
     {
         return Err(ReceiveError::NoRoom { needed_bytes, free_bytes });
     }
-    write(&mut input, rest, message, path).await.map_err(ReceiveError::Save)
+    write(&mut input, blocks, message, path).await.map_err(ReceiveError::Save)
 }
 
 impl Received {
@@ -124,36 +125,7 @@ impl Received {
     }
 }
 
-struct Input<B> {
-    body: B,
-}
-
-impl<B> Input<B>
-where
-    B: Body<Data = Bytes> + Unpin,
-    B::Error: fmt::Display,
-{
-    /// The next chunk; `None` at the end.
-    async fn next(&mut self) -> io::Result<Option<Bytes>> {
-        loop {
-            let frame = match timeout(STALL_TIMEOUT, self.body.frame()).await {
-                Err(_) => {
-                    return Err(io::Error::new(io::ErrorKind::TimedOut, "timed out waiting for the sender"));
-                }
-                Ok(None) => return Ok(None),
-                Ok(Some(Err(error))) => {
-                    return Err(io::Error::new(io::ErrorKind::UnexpectedEof, error.to_string()));
-                }
-                Ok(Some(Ok(frame))) => frame,
-            };
-            if let Ok(data) = frame.into_data() {
-                return Ok(Some(data));
-            }
-        }
-    }
-}
-
-async fn read_message<B>(input: &mut Input<B>) -> Result<(Message, BytesMut), ReceiveError>
+async fn read_message<B>(input: &mut Input<B>) -> Result<Message, ReceiveError>
 where
     B: Body<Data = Bytes> + Unpin,
     B::Error: fmt::Display,
@@ -161,9 +133,10 @@ where
     let mut decoder = MessageDecoder::with_limit(SNAPSHOT_MESSAGE_LIMIT_BYTES);
     loop {
         if let Some(message) = decoder.next_message()? {
-            return Ok((message, decoder.into_rest()));
+            input.unread = decoder.into_rest().freeze();
+            return Ok(message);
         }
-        match input.next().await.map_err(ReceiveError::Read)? {
+        match input.up_to(usize::MAX).await.map_err(ReceiveError::Read)? {
             Some(data) => decoder.extend(&data),
             None => return Err(ReceiveError::Truncated),
         }
@@ -172,7 +145,7 @@ where
 
 async fn write<B>(
     input: &mut Input<B>,
-    rest: BytesMut,
+    mut blocks: Option<Decoder>,
     message: Message,
     path: PathBuf,
 ) -> io::Result<Received>
@@ -182,11 +155,14 @@ where
 {
     let begun = Instant::now();
     let (mut file, temp) = create(path.parent().unwrap_or(Path::new("."))).await?;
-    let mut bytes = rest.len() as u64;
-    let mut buffer = rest;
+    let mut bytes = 0;
+    let mut buffer = BytesMut::new();
     let mut sync = BackgroundSync::default();
     loop {
-        let next = input.next().await?;
+        let next = match &mut blocks {
+            Some(blocks) => blocks.next(input).await?,
+            None => input.up_to(usize::MAX).await?,
+        };
         if let Some(data) = &next {
             bytes += data.len() as u64;
             buffer.extend_from_slice(data);
@@ -202,7 +178,7 @@ where
     }
     file.flush().await?;
     sync.wait().await?;
-    Ok(Received { message, path, file, temp, bytes, begun })
+    Ok(Received { message, wire_bytes: input.received_bytes, path, file, temp, bytes, begun })
 }
 
 /// Syncs what was written while more is received, so that the network and the disk work at the same time.

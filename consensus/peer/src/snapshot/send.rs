@@ -4,7 +4,7 @@
 //! space. So every wait during a transfer has a time limit, and everything that holds the chunks is dropped
 //! when the transfer ends.
 
-use super::{LENGTH_HEADER, STALL_TIMEOUT};
+use super::{BLOCKS_PATH, LENGTH_HEADER, PATH, STALL_TIMEOUT, blocks};
 use crate::{
     client::{self, Connection},
     codec::{SNAPSHOT_MESSAGE_LIMIT_BYTES, encode_message},
@@ -14,7 +14,7 @@ use crate::{
     status::Id,
 };
 use bytes::{Bytes, BytesMut};
-use futures::{StreamExt, stream};
+use futures::{StreamExt, TryStreamExt, future, stream};
 use http::{Method, StatusCode};
 use http_body::Frame;
 use http_body_util::{BodyExt, StreamBody};
@@ -88,20 +88,24 @@ async fn transfer(peer: &Peer, mut message: Message) -> Result<u64, PeerError> {
             format!("the membership and the v2 keys take {length} bytes, more than a snapshot can hold");
         return Err(io::Error::new(io::ErrorKind::InvalidData, text).into());
     }
-    let moved = Arc::new(AtomicU64::new(0));
+    let moved = Arc::new(Moved::default());
     let mut connection = Connection::dial(peer).await?;
     let url = connection.url.clone();
     let length_bytes = opened.length_bytes;
-    let (body, total_bytes) = body(&message, opened, moved.clone());
+    let in_blocks = peer.ability.reads_blocks();
+    let path = if in_blocks { BLOCKS_PATH } else { PATH };
+    let body = body(&message, opened, in_blocks, moved.clone());
     let content_type = Some("application/octet-stream");
-    let mut request = client::request(&peer.common, Method::POST, "/raft/snapshot", content_type, body);
+    let mut request = client::request(&peer.common, Method::POST, path, content_type, body);
     request.headers_mut().insert(LENGTH_HEADER, length_bytes.into());
     let answered = tokio::select! {
         answered = connection.send(request) => answered.map_err(PeerError::from),
-        () = stalled(&moved, total_bytes, response_timeout(peer, total_bytes)) => Err(PeerError::Timeout),
+        () = stalled(&moved.database_bytes, length_bytes, response_timeout(peer, length_bytes)) => Err(PeerError::Timeout),
     };
     match answered {
-        Ok(response) if response.status() == StatusCode::NO_CONTENT => Ok(moved.load(Ordering::Relaxed)),
+        Ok(response) if response.status() == StatusCode::NO_CONTENT => {
+            Ok(moved.wire_bytes.load(Ordering::Relaxed))
+        }
         Ok(response) => Err(client::refusal(response).await),
         Err(error) => {
             peer.urls.failed(&url);
@@ -110,29 +114,35 @@ async fn transfer(peer: &Peer, mut message: Message) -> Result<u64, PeerError> {
     }
 }
 
-/// The request body (message, then database) and its length. `moved` counts the bytes sent.
-fn body(message: &Message, opened: OutgoingSnapshot, moved: Arc<AtomicU64>) -> (client::Outgoing, u64) {
+/// How far a transfer has come.
+#[derive(Default)]
+struct Moved {
+    database_bytes: AtomicU64,
+    /// The bytes of the request's body, which are fewer if the database is compressed.
+    wire_bytes: AtomicU64,
+}
+
+/// The request body: the message, and then the database.
+fn body(message: &Message, opened: OutgoingSnapshot, in_blocks: bool, moved: Arc<Moved>) -> client::Outgoing {
+    let count = |counter: &AtomicU64, chunk: &Bytes| {
+        counter.fetch_add(chunk.len() as u64, Ordering::Relaxed);
+    };
     let mut head = BytesMut::new();
     encode_message(message, &mut head);
-    let head = head.freeze();
-    let expected = head.len() as u64 + opened.length_bytes;
-    let head = stream::iter([Ok::<Bytes, io::Error>(head)]);
-    let counted = moved.clone();
-    let all = head.chain(opened.chunks).inspect(move |chunk| {
-        if let Ok(chunk) = chunk {
-            counted.fetch_add(chunk.len() as u64, Ordering::Relaxed);
-        }
-    });
+    let (read, checked) = (moved.clone(), moved.clone());
+    let database = opened.chunks.inspect_ok(move |chunk| count(&read.database_bytes, chunk));
+    let database = if in_blocks { blocks::encode(database).boxed() } else { database.boxed() };
     // A database shorter than announced must not look complete.
     let end = stream::once(async move {
-        let total = moved.load(Ordering::Relaxed);
+        let (total, expected) = (checked.database_bytes.load(Ordering::Relaxed), opened.length_bytes);
         (total != expected).then(|| {
             let text = format!("the snapshot has {total} bytes, not {expected}");
             Err(io::Error::new(io::ErrorKind::UnexpectedEof, text))
         })
     });
-    let all = all.chain(end.filter_map(|error| async move { error }));
-    (StreamBody::new(all.map(|chunk| chunk.map(Frame::data))).boxed_unsync(), expected)
+    let all = stream::iter([Ok(head.freeze())]).chain(database).chain(end.filter_map(future::ready));
+    StreamBody::new(all.inspect_ok(move |chunk| count(&moved.wire_bytes, chunk)).map_ok(Frame::data))
+        .boxed_unsync()
 }
 
 /// Returns when the transfer stalls, or `response_timeout` after the last byte.

@@ -4,7 +4,16 @@ use crate::support::{Member, Told, append, message, snapshot, until};
 use bytes::Bytes;
 use oxetcd_consensus::raftpb::MessageType;
 use oxetcd_peer::{Connect, PeerUrl, PlainConnector};
+use oxetcd_testkit::relay::Relay;
 use std::{io, sync::atomic::Ordering};
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
+    time::Duration,
+};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 async fn pair() -> (Member, Member) {
@@ -101,6 +110,55 @@ async fn a_snapshot_arrives_with_its_database() {
         _ => None,
     });
     assert_eq!(sent.await, (0xb, true));
+}
+
+#[tokio::test]
+async fn a_database_is_compressed_for_a_slow_link() {
+    let (a, mut b) = (Member::start(0xa).await, Member::start(0xb).await);
+    let passed = Arc::new(AtomicUsize::new(0));
+    let counter = passed.clone();
+    let relay = Relay::start(move |connection| {
+        let passed = counter.clone();
+        async move {
+            let Ok((mut requests, mut responses)) = connection.dial().await else { return };
+            // About 30 MB/s.
+            let slowly = async {
+                let mut buffer = vec![0; 64 << 10];
+                while let Ok(length @ 1..) = requests.from.read(&mut buffer).await {
+                    passed.fetch_add(length, Ordering::Relaxed);
+                    let _ = requests.to.write_all(&buffer[..length]).await;
+                    tokio::time::sleep(Duration::from_millis(2)).await;
+                }
+            };
+            tokio::select! {
+                () = slowly => {}
+                () = responses.forward() => {}
+            }
+        }
+    });
+    relay.set_target(b.address);
+    a.peers.add(b.id, &[format!("http://{}", relay.address())]);
+    b.knows(&a);
+    until(|| a.peers.reads_v2(b.id).is_some()).await;
+    // A quarter of each piece is incompressible. One piece is wholly so, one is empty, and one needs several blocks.
+    let mut state = 1_u64;
+    let mut piece = |random_bytes: usize, length: usize| {
+        let mut bytes = Vec::new();
+        while bytes.len() < random_bytes {
+            state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+            bytes.extend(&state.to_be_bytes()[..4]);
+        }
+        bytes.resize(length, 7);
+        Bytes::from(bytes)
+    };
+    let mut pieces: Vec<Bytes> = (0..80).map(|_| piece(250_000, 1_000_000)).collect();
+    pieces.extend([piece(500_000, 500_000), Bytes::new(), piece(100, 9_000_000), piece(0, 1)]);
+    let whole = pieces.concat();
+    *a.host.database.lock() = pieces.into_iter().map(Ok).collect();
+    a.peers.send(vec![snapshot(a.id, b.id, 9)]);
+    assert_eq!(b.message().await, snapshot(a.id, b.id, 9));
+    assert!(std::fs::read(b.host.dir.path().join("0000000000000009.snap.db")).unwrap() == whole);
+    assert!(passed.load(Ordering::Relaxed) < whole.len() * 2 / 3, "{passed:?} of {}", whole.len());
 }
 
 #[tokio::test]

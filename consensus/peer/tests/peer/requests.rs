@@ -85,6 +85,35 @@ async fn interrupted_snapshot_leaves_no_file() {
 }
 
 #[tokio::test]
+async fn a_snapshot_with_a_damaged_block_is_not_saved() {
+    let mut b = Member::start(0xb).await;
+    let block = |wire_bytes: usize, database_bytes: usize, bytes: &[u8]| {
+        let mut body = BytesMut::new();
+        encode_message(&snapshot(0xa, 0xb, 7), &mut body);
+        [&body[..], &(wire_bytes as u32).to_be_bytes(), &(database_bytes as u32).to_be_bytes(), bytes]
+            .concat()
+    };
+    let frame = zstd::bulk::compress(&[7; 1000], 1).unwrap();
+    let sound = block(frame.len(), 1000, &frame);
+    for (damage, body) in [
+        ("a truncated frame", sound[..sound.len() - 1].to_vec()),
+        ("a truncated header", [&sound[..], &[0; 3]].concat()),
+        ("a truncated plain block", block(5, 5, b"four")),
+        ("no frame", block(4, 1000, b"junk")),
+        ("a longer content", block(frame.len(), 999, &frame)),
+        ("a shorter content", block(frame.len(), 1001, &frame)),
+        ("a huge content", block(frame.len(), 1 << 31, &frame)),
+        ("an empty block", block(0, 0, b"")),
+    ] {
+        assert_eq!(ask(&b, "POST /raft/snapshot-blocks", PROPER, &body).await.0, 500, "{damage}");
+        assert_eq!(std::fs::read_dir(b.host.dir.path()).unwrap().count(), 0, "{damage}");
+    }
+    assert_eq!(ask(&b, "POST /raft/snapshot-blocks", PROPER, &sound).await.0, 204);
+    assert_eq!(b.message().await, snapshot(0xa, 0xb, 7));
+    assert_eq!(std::fs::read(b.host.dir.path().join("0000000000000007.snap.db")).unwrap(), [7; 1000]);
+}
+
+#[tokio::test]
 async fn malformed_snapshot_post_is_refused() {
     let b = Member::start(0xb).await;
     let mut other = BytesMut::new();
