@@ -20,6 +20,7 @@ mod stdio;
 pub mod args;
 mod build_info;
 mod completion;
+mod compression;
 mod connectivity;
 pub mod ctl;
 #[cfg(test)]

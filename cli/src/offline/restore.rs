@@ -3,6 +3,7 @@
 use super::{failed, refuse_corrupt};
 use crate::{
     args::{Command, Failure, Flag, Invocation, Kind, Matches},
+    compression::with_unpacked,
     exit,
     go::os_error,
     progress,
@@ -109,12 +110,26 @@ pub(crate) async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
         wal_dir: DataDir::at(&data_dir).wal(wal_dir.as_deref()),
         data_dir,
         me,
-        bump_revision: bump_amount(matches, members.len() == 1),
+        // The amount depends on the snapshot's content.
+        bump_revision: 0,
         members,
         skip_hash_check: matches.bool(&SKIP_HASH_CHECK),
         backend: Some(matches.text(&BACKEND)).filter(|name| !name.is_empty()),
     };
     log_step("restoring snapshot", &restore);
+    let execute = async |snapshot: &Path| {
+        let bump_revision = bump_amount(matches, snapshot, restore.members.len() == 1);
+        to_data_dir(matches, &Restore { snapshot: snapshot.to_owned(), bump_revision, ..restore.clone() })?;
+        log_step("restored snapshot", &restore);
+        if !matches.is_set(&INITIAL_CLUSTER) {
+            warn_if_cluster_shrinks(snapshot);
+        }
+        Ok(())
+    };
+    with_unpacked(&restore.snapshot, Some(&restore.data_dir), execute).await
+}
+
+fn to_data_dir(matches: &Matches, restore: &Restore) -> Result<(), Failure> {
     let bytes = fs::metadata(&restore.snapshot)
         .map_err(|error| failed(format!("open {}: {}", restore.snapshot.display(), os_error(&error))))?
         .len();
@@ -131,10 +146,6 @@ pub(crate) async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
         let urls = &member.peer_urls;
         tracing::info!("added-peer-id" = id, "added-peer-peer-urls" = ?urls, "added member");
     }
-    log_step("restored snapshot", &restore);
-    if !matches.is_set(&INITIAL_CLUSTER) {
-        warn_if_cluster_shrinks(&restore.snapshot);
-    }
     Ok(())
 }
 
@@ -143,13 +154,13 @@ fn is_bump_chosen(matches: &Matches) -> bool {
 }
 
 /// The number of revisions to skip. `runs_once` is false if other members are restored from the same file.
-fn bump_amount(matches: &Matches, runs_once: bool) -> u64 {
+fn bump_amount(matches: &Matches, snapshot: &Path, runs_once: bool) -> u64 {
     if is_bump_chosen(matches) {
         return matches.uint(&BUMP_REVISION);
     }
     let clock = runs_once.then(|| bump::clock(SystemTime::now()));
     // The restore reports a file that cannot be read, after it has verified the checksum.
-    bump::safe_amount(matches.arg(0).as_ref(), clock).unwrap_or(bump::MARGIN as u64)
+    bump::safe_amount(snapshot, clock).unwrap_or(bump::MARGIN as u64)
 }
 
 fn log_bump(matches: &Matches, amount: u64) {
@@ -212,19 +223,23 @@ async fn to_datastore(matches: &Matches) -> Result<(), Failure> {
     ));
     #[cfg(feature = "postgres")]
     {
-        let amount = bump_amount(matches, true);
-        let (snapshot, password_file) = (matches.arg(0), matches.path(&PASSWORD_FILE));
+        let (path, password_file) = (matches.arg(0), matches.path(&PASSWORD_FILE));
         let skip_hash_check = matches.bool(&SKIP_HASH_CHECK);
-        super::restore_datastore::run(
-            snapshot.as_ref(),
-            &url,
-            password_file.as_deref(),
-            skip_hash_check,
-            amount,
-        )
-        .await?;
-        log_bump(matches, amount);
-        Ok(())
+        let execute = async |snapshot: &Path| {
+            let amount = bump_amount(matches, snapshot, true);
+            super::restore_datastore::run(
+                &path,
+                snapshot,
+                &url,
+                password_file.as_deref(),
+                skip_hash_check,
+                amount,
+            )
+            .await?;
+            log_bump(matches, amount);
+            Ok(())
+        };
+        with_unpacked(path.as_ref(), None, execute).await
     }
 }
 

@@ -8,8 +8,9 @@ use oxetcd_postgres::{Database, Settings};
 use oxetcd_storage_cached::Restore;
 use std::{ops::ControlFlow, path::Path};
 
-/// Restores `snapshot` to the database at `url`.
+/// Restores `snapshot`, which the user has named `path`, to the database at `url`.
 pub(super) async fn run(
+    path: &str,
     snapshot: &Path,
     url: &str,
     password_file: Option<&Path>,
@@ -17,7 +18,6 @@ pub(super) async fn run(
     bump_revision: u64,
 ) -> Result<(), Failure> {
     let settings = Settings::parse(url, password_file).map_err(failed)?;
-    let path = snapshot.display().to_string();
     let datastore = settings.to_string();
     tracing::info!(path, datastore, "restoring snapshot");
     // Once for the checksum, and once for the copy.

@@ -3,19 +3,20 @@
 use super::{failed, stat, style, wait};
 use crate::{
     args::{Command, Failure, Invocation},
+    compression::with_unpacked,
     exit,
     go::words::human_bytes,
     print::{Answer, Format, Json, Page, Table, Unsupported, line, show},
 };
 use oxetcd_datadir::{DatadirError, FileStatus, verify_checksum};
-use std::{ops::ControlFlow, path::Path};
+use std::{ops::ControlFlow, path::Path, time::Duration};
 
 pub(crate) static STATUS: Command = Command {
     usage: "<filename>",
     example: "  etcdutl snapshot status backup.db -w table",
     long: "Verifies a snapshot, and prints its hash, latest revision, number of keys, size, and storage version \
            (which etcd writes since 3.6).",
-    run: Some(|invocation| Box::pin(async { run(invocation, Release::Current) })),
+    run: Some(|invocation| Box::pin(run(invocation, Release::Current))),
     ..Command::new("status", "Shows a snapshot's hash, revision and size")
 };
 
@@ -27,17 +28,28 @@ pub(crate) enum Release {
     Current,
 }
 
-pub(crate) fn run(invocation: &Invocation, release: Release) -> Result<(), Failure> {
+pub(crate) async fn run(invocation: &Invocation, release: Release) -> Result<(), Failure> {
     if invocation.matches.args.len() != 1 {
         return Err(Failure::new(exit::BAD_ARGS, "snapshot status requires exactly one argument"));
     }
     let path = invocation.matches.arg(0);
     stat(Path::new(&path)).map_err(failed)?;
     let style = style(invocation)?;
-    let reader = super::open_reader(Path::new(&path), wait(invocation)).map_err(failed)?;
+    let status =
+        with_unpacked(Path::new(&path), None, async |path| inspect(path, wait(invocation), release)).await?;
+    let shown = Shown(status, release);
+    if release == Release::V3_5 && style.format == Format::Table {
+        shown.cells().draw_ascii(&mut invocation.out.page(style));
+        return Ok(());
+    }
+    show(&invocation.out, style, &shown)
+}
+
+fn inspect(path: &Path, wait: Duration, release: Release) -> Result<FileStatus, Failure> {
+    let reader = super::open_reader(path, wait).map_err(failed)?;
     let mut status = FileStatus::inspect(&reader).map_err(failed)?;
-    verify_checksum(Path::new(&path)).map_err(|error| match error {
-        DatadirError::HashMismatch { .. } => failed(format!("{path} is damaged: {error}")),
+    verify_checksum(path).map_err(|error| match error {
+        DatadirError::HashMismatch { .. } => failed(format!("{} is damaged: {error}", path.display())),
         error => failed(error),
     })?;
     if release == Release::V3_5 {
@@ -50,12 +62,7 @@ pub(crate) fn run(invocation: &Invocation, release: Release) -> Result<(), Failu
             reader.scan(&bucket, b"", count).map_err(failed)?;
         }
     }
-    let shown = Shown(status, release);
-    if release == Release::V3_5 && style.format == Format::Table {
-        shown.cells().draw_ascii(&mut invocation.out.page(style));
-        return Ok(());
-    }
-    show(&invocation.out, style, &shown)
+    Ok(status)
 }
 
 struct Shown(FileStatus, Release);

@@ -3,6 +3,7 @@
 use super::{failed, usage, wait, with_wal_advice};
 use crate::{
     args::{Command, Failure, Flag, Invocation},
+    compression::with_unpacked,
     offline::{ReadError, open_store, stat},
     print::Output,
     progress,
@@ -58,11 +59,12 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     if wal_dir.is_some() && data_dir.is_none() {
         return Err(usage(invocation, "--wal-dir applies only to a data directory, not to a snapshot"));
     }
-    let clock = progress::clock("Reading").with_finish(ProgressFinish::AndClear);
-    let lacks_checksum = if matches.bool(&SKIP_HASH_CHECK) { false } else { verify(path)? };
-    let opened = open_store(path, wait(invocation));
-    clock.finish_and_clear();
-    let store = opened.map_err(failed)?;
+    let open = async |path: &Path| {
+        let _clock = progress::clock("Reading").with_finish(ProgressFinish::AndClear);
+        let lacks_checksum = if matches.bool(&SKIP_HASH_CHECK) { false } else { verify(path)? };
+        Ok((open_store(path, wait(invocation)).map_err(failed)?, lacks_checksum))
+    };
+    let (store, lacks_checksum) = with_unpacked(path, None, open).await?;
     let revision = matches.int(&REV);
     export(&store, prefix, revision, &invocation.out).map_err(failed)?;
     if lacks_checksum && data_dir.is_none() {

@@ -3,6 +3,7 @@
 use super::{failed, style, usage, wait};
 use crate::{
     args::{Command, Failure, Flag, Invocation},
+    compression::with_unpacked,
     offline::{ReadError, open_store},
     print::{Answer, Json, Page, Table, Unsupported, line, show},
 };
@@ -27,7 +28,9 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     };
     let path = String::from_utf8_lossy(path).into_owned();
     let style = style(invocation)?;
-    let hash = hash(Path::new(&path), invocation.matches.int(&REV), wait(invocation)).map_err(failed)?;
+    let (revision, wait) = (invocation.matches.int(&REV), wait(invocation));
+    let hash = with_unpacked(Path::new(&path), None, async |path| hash(path, revision, wait).map_err(failed))
+        .await?;
     show(&invocation.out, style, &Shown(hash))
 }
 

@@ -3,6 +3,7 @@
 use super::{deprecated, expect_args, is_serializable};
 use crate::{
     args::{Command, Failure, Flag, Invocation},
+    compression::Packer,
     ctl::{MAINTENANCE, Session, discovery::Targets, global},
     exit,
     go::{duration::GoDuration, os_error, words::human_bytes},
@@ -19,7 +20,7 @@ use oxetcd_storage_bolt::internal::checksum::{TRAILER_BYTES, Verdict, Verifier};
 use std::{
     ffi::OsString,
     fs::{self, File},
-    io::{self, Write as _},
+    io,
     os::unix::ffi::OsStringExt as _,
     path::{Path, PathBuf},
     time::Duration,
@@ -50,6 +51,8 @@ pub(super) static SNAPSHOT: Command = Command {
 static SAVE: Command = Command {
     usage: "<filename>",
     example: EXAMPLES,
+    long: "Saves a snapshot of a member's database to a file. A name that ends in .zst or .gz gives a compressed file, which \
+           all commands that take a snapshot read.",
     flags: &[&CONSISTENCY],
     run: Some(|invocation| Box::pin(save(invocation))),
     ..Command::new("save", "Saves a snapshot of a member's database to a file")
@@ -72,7 +75,7 @@ static STATUS: Command = Command {
     long: "Verifies a snapshot, and prints its hash, latest revision, number of records and size as etcd 3.5 does.",
     run: Some(|invocation| {
         deprecated("snapshot status");
-        Box::pin(async { status::run(invocation, Release::V3_5) })
+        Box::pin(status::run(invocation, Release::V3_5))
     }),
     ..Command::new(
         "status",
@@ -208,7 +211,7 @@ async fn fetch(
     }
     let start = Instant::now();
     tracing::info!(endpoint, "fetching snapshot");
-    let (size, version) = download(&downloader, &destination).await?;
+    let (size, version) = download(&downloader, &destination, path).await?;
     let size = human_bytes(size);
     let took = GoDuration::from(start.elapsed()).to_string();
     tracing::info!(endpoint, size, took, "etcd-version" = version, "fetched snapshot");
@@ -219,7 +222,11 @@ async fn fetch(
     Ok(version)
 }
 
-async fn download(client: &Client, destination: &Destination) -> Result<(u64, String), SaveError> {
+async fn download(
+    client: &Client,
+    destination: &Destination,
+    name: &Path,
+) -> Result<(u64, String), SaveError> {
     let what =
         format!("{} to send a snapshot; only --command-timeout limits this", client.endpoints().join(","));
     let mut chunks = waiting::explain(&what, client.snapshot()).await?;
@@ -227,7 +234,9 @@ async fn download(client: &Client, destination: &Destination) -> Result<(u64, St
     let mut size = 0;
     let mut version = None;
     let mut bar = None;
-    let mut file = destination.file();
+    let failed = |source| SaveError::Write { path: destination.path().to_owned(), source };
+    let file = destination.file();
+    let mut output = Packer::new(name, file).map_err(failed)?;
     let mut pace = SyncPace::default();
     let mut verifier = Verifier::default();
     loop {
@@ -240,7 +249,9 @@ async fn download(client: &Client, destination: &Destination) -> Result<(u64, St
             drop(bar);
             tracing::info!("completed snapshot read; closing");
             return match verifier.finish() {
-                Verdict::Valid => Ok((size, version.unwrap_or_default())),
+                Verdict::Valid => {
+                    output.finish().map(|_| (size, version.unwrap_or_default())).map_err(failed)
+                }
                 Verdict::Absent | Verdict::BadLength(_) => Err(SaveError::MissingChecksum { size }),
                 Verdict::Mismatch { .. } => Err(SaveError::WrongChecksum),
             };
@@ -248,8 +259,7 @@ async fn download(client: &Client, destination: &Destination) -> Result<(u64, St
         let length = chunk.blob.len() as u64;
         let total = chunk.remaining_bytes.saturating_add(length + TRAILER_BYTES);
         bar.get_or_insert_with(|| progress::known_bytes(total)).inc(length);
-        let failed = |source| SaveError::Write { path: destination.path().to_owned(), source };
-        file.write_all(&chunk.blob).map_err(failed)?;
+        output.write_all(&chunk.blob).map_err(failed)?;
         if let Destination::File(_) = destination {
             // The disk is often the member's own, so sync in small steps.
             pace.sync_if_due(chunk.blob.len(), || file.sync_data()).map_err(failed)?;
