@@ -66,6 +66,7 @@ declare namespace Wire {
   };
   type RevisionAt = { revision: number | null; earliest: number | null; latest: number | null };
   type Timeline = { now_ms: number; at?: RevisionAt; times_ms: (number | null)[] };
+  type Author = { user: string } | "lease_ended" | null;
   type Limit = { kind: string; subject: string; max: number; used: number; refusals: number };
   type Limits = { limits: Limit[]; caller: string; is_caller_root: boolean };
   type Decoded = { yaml?: string; redactedYaml?: string; note?: string };

@@ -1,9 +1,9 @@
 //! `history` and `get --at`.
 //!
-//! covers: etcdctl history --diff --prefix --rev --since
+//! covers: etcdctl history --authors --diff --prefix --rev --since
 //! covers: etcdctl get --at
 
-use super::{deadline::OutputInTime as _, store::Store};
+use super::{deadline::OutputInTime as _, store::Store, terminal::Terminal};
 use oxetcd_api::etcdserverpb::DeleteRangeRequest;
 use serde_json::{Value, json};
 
@@ -90,4 +90,37 @@ fn times_select_revisions_for_any_user_who_may_read_the_keys() {
         assert!(store.exits(&format!("{refused} --user u:p"), 1).1.contains("permission denied"));
     }
     assert!(store.ok("rollback /c/ --to-rev 2 --dry-run --user u:p").contains("1 to replace"));
+}
+
+#[test]
+fn history_names_authors_without_changing_the_columns_of_scripts() {
+    const ODD_NAME: &str = "a\tb\x1b[2J";
+    let store = Store::start(&["--bcrypt-cost=4"]);
+    store.put("/c/a", "before authentication");
+    let lease = format!("{:x}", store.grant());
+    for name in ["root", ODD_NAME] {
+        store.exits(&format!("user add {name}:p"), 0);
+        store.exits(&format!("user grant-role {name} root"), 0);
+    }
+    store.exits("auth enable", 0);
+    store.ok("put /c/a 1 --user root:p");
+    store.ok(&format!("put /c/b 1 --lease {lease} --user {ODD_NAME}:p"));
+    store.ok(&format!("lease revoke {lease} --user root:p"));
+
+    let history = "history /c/ --prefix --user root:p";
+    let four_columns = "2 /c/a created\n3 /c/a modified\n4 /c/b created\n5 /c/b deleted\n";
+    assert_eq!(untimed(&store.ok(history)), four_columns);
+    let listed = store.ok(&format!("{history} --authors"));
+    let authors: Vec<_> = listed.lines().map(|line| line.splitn(5, '\t').last().expect("a column")).collect();
+    assert_eq!(authors, ["-", "root", r#""a\tb\x1b[2J""#, "lease ended"]);
+    Terminal::open(&store.server, &history.split(' ').collect::<Vec<_>>()).expect("deleted\tlease ended");
+
+    let fields = |line: &str| {
+        let change: Value = serde_json::from_str(line).expect("JSON");
+        json!([change["author"], change["author_base64"], change["lease_ended"]])
+    };
+    let listed: Value = store.ok(&format!("{history} -w json")).lines().map(fields).collect();
+    let expected =
+        json!([[null, null, null], ["root", null, null], [null, "YQliG1sySg==", null], [null, null, true]]);
+    assert_eq!(listed, expected);
 }

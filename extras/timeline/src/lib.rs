@@ -7,15 +7,20 @@
 //! An unknown time is better than a wrong one. Without a quorum there are no samples, and the revisions of
 //! that period get no time. When the clock is stepped, it was wrong either before or afterwards, so the member
 //! drops all samples.
+//!
+//! The module `authors` adds who made each change.
 
+mod authors;
 mod file;
 mod route;
 mod samples;
 
+use authors::Authors;
 use file::TimelineFile;
+use oxetcd_machine::Machine;
 use oxetcd_node::{
     FatalError, Host,
-    extra::{Audience, Extra, Route},
+    extra::{Audience, Extra, Observer, Route},
     unix_nanos,
 };
 use parking_lot::Mutex;
@@ -48,18 +53,29 @@ pub struct Timeline {
     /// `None` on an external database. This field comes before `host`, so that the file is closed by the
     /// time that the engine is released.
     file: Mutex<Option<TimelineFile>>,
+    authors: Arc<Authors>,
     host: Host,
 }
 
 impl Extra for Timeline {
+    fn observe<'a>(&'a self, machine: &'a Machine) -> Option<Box<dyn Observer + 'a>> {
+        self.authors.observe(machine)
+    }
+
+    fn before_snapshot(&self) {
+        self.authors.before_snapshot();
+    }
+
     fn start(self: Arc<Self>) -> Result<(), FatalError> {
+        self.authors.clone().start()?;
         self.load();
         self.host.clone().monitor("timeline", move || self.clone().run());
         Ok(())
     }
 
-    /// Notes the last applied revision, and saves all samples.
+    /// Notes the last applied revision, and saves all samples and authors.
     fn stop(&self) {
+        self.authors.stop();
         // The last barrier also holds for the revisions that were applied after it.
         let last = self.samples.borrow().last();
         if let Some(last) = last {
@@ -69,14 +85,21 @@ impl Extra for Timeline {
     }
 
     fn routes(self: Arc<Self>) -> Vec<Route> {
-        vec![Route::new(Audience::Clients, route::PATH, self, route::answer)]
+        let mut routes = self.authors.clone().routes();
+        routes.push(Route::new(Audience::Clients, route::PATH, self, route::answer));
+        routes
     }
 }
 
 impl Timeline {
-    /// The timeline of a member.
+    /// The timeline of a member that has not applied an entry yet. It reads a file.
     pub fn new(host: &Host) -> Self {
-        Timeline { samples: watch::Sender::default(), file: Mutex::default(), host: host.clone() }
+        Timeline {
+            samples: watch::Sender::default(),
+            file: Mutex::default(),
+            authors: Arc::new(Authors::load(host)),
+            host: host.clone(),
+        }
     }
 
     /// Reads the samples of earlier runs. It blocks.

@@ -9,7 +9,7 @@ use super::{
     get::key_range,
     paging::{self, Pages, current_revision},
     reconcile::check_format,
-    timeline::{Timeline, describe},
+    timeline::{Author, Timeline, describe},
 };
 use crate::{
     args::{Command, Failure, Flag, Invocation, Matches},
@@ -31,6 +31,8 @@ const QUIET_TIME: Duration = Duration::from_millis(50);
 /// The same for a server that answers before the watch has caught up. etcd sends old events every 100 ms.
 const LONG_QUIET_TIME: Duration = Duration::from_secs(2);
 
+static AUTHORS: Flag =
+    Flag::switch("authors", "add a column with who made each change; a terminal shows known authors anyway");
 static DIFF: Flag = Flag::switch("diff", "show how the values changed");
 static PREFIX: Flag = Flag::switch("prefix", "list the changes of all keys with this prefix");
 static REV: Flag = Flag::int("rev", "begin at this revision");
@@ -39,11 +41,11 @@ static SINCE: Flag =
 
 pub(super) static HISTORY: Command = Command {
     usage: "[options] <key>",
-    long: "Lists the changes of a key or a prefix, oldest first, with their revisions and times. \
+    long: "Lists the changes of a key or a prefix, oldest first, with their revisions, times and authors. \
            The list begins at the last compaction, and includes deleted keys.",
     example: "  etcdctl history /config/db/host --diff\n  etcdctl history /config/ --prefix --since 2h",
     group: Some(KEY_VALUE),
-    flags: &[&DIFF, &PREFIX, &REV, &SINCE],
+    flags: &[&AUTHORS, &DIFF, &PREFIX, &REV, &SINCE],
     run: Some(|invocation| Box::pin(run(invocation))),
     ..Command::new("history", "Lists the changes of a key or a prefix")
 };
@@ -57,6 +59,7 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
     let start_revision = paging::revision(matches, &REV)?;
     let since = since(matches)?;
     let shows_values = matches.bool(&DIFF);
+    let has_author_column = matches.bool(&AUTHORS);
     let session = Session::begin_extension(invocation)?;
     check_format(&session, "history")?;
     let client = session.connect_for_batches().await?;
@@ -72,6 +75,7 @@ async fn run(invocation: &mut Invocation) -> Result<(), Failure> {
         zone: TimeZone::system(),
         is_json: session.style.format == Format::Json,
         shows_values,
+        has_author_column,
         is_empty: true,
     };
     // A watch ends with the time limit of its client, so it needs a client without one.
@@ -215,13 +219,31 @@ fn revision_of(event: &Event) -> i64 {
     event.kv.as_ref().map_or(0, |kv| kv.mod_revision)
 }
 
-/// Prints changes with their times.
+fn key_of(event: &Event) -> &[u8] {
+    event.kv.as_ref().map_or(&[], |kv| &kv.key)
+}
+
+/// The column of authors. A user's name is quoted if it could be taken for one of the two other texts.
+fn author_text(author: Option<&Author>) -> String {
+    match author {
+        None => "-".to_owned(),
+        Some(Author::LeaseEnded) => "lease ended".to_owned(),
+        Some(Author::User(name)) => match one_line(name) {
+            name if matches!(name.trim(), "-" | "lease ended") => format!("\"{name}\""),
+            name => name,
+        },
+    }
+}
+
+/// Prints changes with their times and authors.
 struct Listing<'a> {
     out: &'a Output,
     timeline: Timeline<'a>,
     zone: TimeZone,
     is_json: bool,
     shows_values: bool,
+    /// Whether every line of text ends in an author. Scripts may rely on four columns, so they must ask for it.
+    has_author_column: bool,
     /// Whether nothing has been printed yet.
     is_empty: bool,
 }
@@ -231,19 +253,27 @@ impl Listing<'_> {
         let groups: Vec<&[Event]> =
             events.chunk_by(|one, other| revision_of(one) == revision_of(other)).collect();
         let revisions: Vec<i64> = groups.iter().map(|group| revision_of(&group[0])).collect();
-        for (group, time_ms) in groups.into_iter().zip(self.timeline.times_of(&revisions).await) {
+        let times_ms = self.timeline.times_of(&revisions).await;
+        let authors = if self.has_author_column || self.is_json || self.out.is_terminal() {
+            let changes: Vec<_> =
+                groups.iter().map(|group| (revision_of(&group[0]), key_of(&group[0]))).collect();
+            self.timeline.authors_of(&changes).await
+        } else {
+            vec![None; groups.len()]
+        };
+        for ((group, time_ms), author) in groups.into_iter().zip(times_ms).zip(authors) {
             // The time is rounded up, so that `get --at` with it shows the change.
             let time =
                 time_ms.and_then(|time_ms| Timestamp::from_millisecond(time_ms.saturating_add(999)).ok());
             let time = time.map(|time| time::format(time, &self.zone));
             for event in group {
-                self.print_event(event, time.as_deref());
+                self.print_event(event, time.as_deref(), author.as_ref());
             }
             self.is_empty = false;
         }
     }
 
-    fn print_event(&self, event: &Event, time: Option<&str>) {
+    fn print_event(&self, event: &Event, time: Option<&str>, author: Option<&Author>) {
         let Some(KeyValue { key, value, mod_revision, version, .. }) = &event.kv else { return };
         let is_deletion = event.r#type() == EventType::Delete;
         let change = match version {
@@ -253,8 +283,12 @@ impl Listing<'_> {
         };
         let previous = event.prev_kv.as_ref().map(|kv| &kv.value[..]);
         if !self.is_json {
+            let author = match author {
+                None if !self.has_author_column => String::new(),
+                author => format!("\t{}", author_text(author)),
+            };
             self.out.line(format_args!(
-                "{mod_revision}\t{}\t{}\t{change}",
+                "{mod_revision}\t{}\t{}\t{change}{author}",
                 time.unwrap_or("-"),
                 one_line(key)
             ));
@@ -273,6 +307,11 @@ impl Listing<'_> {
         }
         if let Some(previous) = previous {
             line += &format!(",{}", json_field("previous_value", previous));
+        }
+        match author {
+            Some(Author::User(name)) => line += &format!(",{}", json_field("author", name)),
+            Some(Author::LeaseEnded) => line += r#","lease_ended":true"#,
+            None => {}
         }
         self.out.line(format_args!("{line}}}"));
     }

@@ -1,22 +1,28 @@
-//! Translates between times and revisions, by asking the members' route `/timeline`.
+//! Translates between times and revisions, by asking the members' route `/timeline`, and finds the authors of
+//! changes in the same way.
 //!
 //! Each member has its own samples, with gaps where it was down. So a question goes to one endpoint after the
 //! other, until it is answered. An endpoint that has failed, or has waited in vain for a sample, is not asked again.
 
 use super::failed;
 use crate::{args::Failure, ctl::Session, time};
+use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
-use http::{Request, StatusCode, header::AUTHORIZATION};
+use http::{Method, Request, StatusCode, header::AUTHORIZATION};
 use jiff::{Timestamp, tz::TimeZone};
 use oxetcd_client::{
     Client,
     internal::{Endpoint, http_exchange},
 };
-use serde::Deserialize;
+use serde::{Deserialize, Deserializer, de::DeserializeOwned};
 use std::time::{Duration, Instant};
 
 /// The most revisions that a member accepts in one request.
 const MAX_REVISIONS: usize = 500;
+/// The most changes that a member accepts in one request for authors.
+const MAX_CHANGES: usize = 1000;
+/// Such a request ends after the key that reaches this size.
+const MAX_KEY_BYTES: usize = 512 << 10;
 /// Clocks that differ by no more than this count as equal.
 const MAX_SKEW_MS: i64 = 1000;
 /// How long a member waits for its next sample. Only a member without a quorum waits that long.
@@ -37,6 +43,24 @@ struct Answer {
     times_ms: Vec<Option<i64>>,
 }
 
+#[derive(Deserialize)]
+struct Authors {
+    authors: Vec<Option<Author>>,
+}
+
+/// Who made a change.
+#[derive(Clone, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Author {
+    User(#[serde(deserialize_with = "from_base64")] Vec<u8>),
+    /// The change is the deletion of a lease's keys, when the lease expired or was revoked.
+    LeaseEnded,
+}
+
+fn from_base64<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<u8>, D::Error> {
+    STANDARD.decode(String::deserialize(deserializer)?).map_err(serde::de::Error::custom)
+}
+
 /// What a member knows of the revision at some time.
 #[derive(Clone, Copy, Default, Deserialize)]
 pub(super) struct RevisionAt {
@@ -55,12 +79,19 @@ pub(super) struct Timeline<'a> {
     token: Option<String>,
     /// The endpoints that have not failed.
     endpoints: Vec<String>,
+    /// The endpoints that are not asked for authors any more.
+    without_authors: Vec<String>,
 }
 
 impl<'a> Timeline<'a> {
     /// Uses the login of `client`.
     pub(super) fn new(session: &'a Session, client: &Client) -> Self {
-        Timeline { session, token: client.token(), endpoints: client.responsive_endpoints() }
+        Timeline {
+            session,
+            token: client.token(),
+            endpoints: client.responsive_endpoints(),
+            without_authors: Vec::new(),
+        }
     }
 
     /// The revision at `time`, which is also announced on standard error.
@@ -164,15 +195,68 @@ impl<'a> Timeline<'a> {
         times_ms
     }
 
+    /// The authors of `changes`, where they are known. A change is a revision and one of the keys that it changed.
+    pub(super) async fn authors_of(&mut self, mut changes: &[(i64, &[u8])]) -> Vec<Option<Author>> {
+        let mut authors = Vec::with_capacity(changes.len());
+        while !changes.is_empty() {
+            let mut key_bytes = 0;
+            let fitting = changes.iter().take(MAX_CHANGES).take_while(|(_, key)| {
+                let fits = key_bytes < MAX_KEY_BYTES;
+                key_bytes += key.len();
+                fits
+            });
+            let (batch, rest) = changes.split_at(fitting.count());
+            authors.extend(self.ask_for_authors(batch).await);
+            changes = rest;
+        }
+        authors
+    }
+
+    async fn ask_for_authors(&mut self, changes: &[(i64, &[u8])]) -> Vec<Option<Author>> {
+        let pairs: Vec<_> = changes.iter().map(|(revision, key)| (revision, STANDARD.encode(key))).collect();
+        let body = Bytes::from(serde_json::json!({ "changes": pairs }).to_string());
+        let mut authors = vec![None; changes.len()];
+        for endpoint in self.endpoints.clone() {
+            if self.without_authors.contains(&endpoint) || authors.iter().all(Option::is_some) {
+                continue;
+            }
+            match self.call::<Authors>(&endpoint, Method::POST, "/timeline/authors", body.clone()).await {
+                Ok(answer) => {
+                    for (known, told) in authors.iter_mut().zip(answer.authors) {
+                        *known = known.take().or(told);
+                    }
+                }
+                Err(error) => {
+                    // An older release has times but no authors, which is no reason for a warning.
+                    if let TimelineError::Failed(_, cause) = error {
+                        errln!("Warning: cannot get authors from {endpoint}: {cause}");
+                    }
+                    self.without_authors.push(endpoint);
+                }
+            }
+        }
+        authors
+    }
+
     async fn ask(&mut self, endpoint: &str, query: &str) -> Result<Answer, TimelineError> {
+        self.call(endpoint, Method::GET, &format!("/timeline?{query}"), Bytes::new()).await
+    }
+
+    async fn call<T: DeserializeOwned>(
+        &mut self,
+        endpoint: &str,
+        method: Method,
+        path: &str,
+        body: Bytes,
+    ) -> Result<T, TimelineError> {
         let failed = |cause: String| TimelineError::Failed(endpoint.to_owned(), cause);
-        let mut response = self.send(endpoint, query).await.map_err(failed)?;
+        let mut response = self.send(endpoint, &method, path, &body).await.map_err(failed)?;
         // The token can expire during a long listing.
         if response.status() == StatusCode::UNAUTHORIZED
             && let Ok(client) = self.session.connect_within_rate().await
         {
             self.token = client.token();
-            response = self.send(endpoint, query).await.map_err(failed)?;
+            response = self.send(endpoint, &method, path, &body).await.map_err(failed)?;
         }
         match response.status() {
             StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN | StatusCode::SERVICE_UNAVAILABLE => {
@@ -183,12 +267,18 @@ impl<'a> Timeline<'a> {
         }
     }
 
-    async fn send(&self, endpoint: &str, query: &str) -> Result<http::Response<Bytes>, String> {
-        let mut request = Request::get(format!("/timeline?{query}"));
+    async fn send(
+        &self,
+        endpoint: &str,
+        method: &Method,
+        path: &str,
+        body: &Bytes,
+    ) -> Result<http::Response<Bytes>, String> {
+        let mut request = Request::builder().method(method).uri(path);
         if let Some(token) = &self.token {
             request = request.header(AUTHORIZATION, token);
         }
-        let request = request.body(Bytes::new()).map_err(|error| error.to_string())?;
+        let request = request.body(body.clone()).map_err(|error| error.to_string())?;
         let endpoint = Endpoint::parse(endpoint.trim());
         let exchange = http_exchange(&endpoint, self.session.config().tls.as_ref(), request);
         let response = tokio::time::timeout_at(self.session.deadline(), exchange).await;

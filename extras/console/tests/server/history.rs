@@ -214,3 +214,32 @@ async fn a_folder_that_has_gone_quiet_lists_its_last_changes_and_keeps_the_focus
     assert_eq!(page.eval("document.activeElement.title").await?, title);
     Ok(())
 }
+
+#[tokio::test]
+#[ignore = "full tier"]
+async fn history_shows_authors_as_text() -> Outcome {
+    const NAME: &str = "<i>eve</i>";
+    let Some(page) = Browser::start().await? else { return Ok(()) };
+    let mut member = Member::start(&["--bcrypt-cost=4"]).await?;
+    member.put("mine/a", "before authentication").await?;
+    member.enable_auth().await?;
+    member.client.user_add(NAME, "p", None).await?;
+    member.client.user_grant_role(NAME, "dev").await?;
+    let login = etcd_client::ConnectOptions::new().with_user(NAME, "p");
+    etcd_client::Client::connect([&member.url], Some(login)).await?.put("mine/a", "new", None).await?;
+    member.put_leased("mine/b", "", 7).await?;
+    member.client.lease_revoke(7).await?;
+
+    page.open(&member.url, "keys?folder=mine/").await?;
+    page.log_in("anna", "p").await?;
+    page.click("History").await?;
+    page.sees(".changes", "2 created mine/a unknown").await?;
+    page.sees(".changes", "3 updated mine/a by <i>eve</i>").await?;
+    page.sees(".changes", "4 created mine/b by root").await?;
+    page.sees(".changes", "5 deleted mine/b lease ended").await?;
+    page.eval("[...document.querySelectorAll('.changes a')].find((a) => a.innerText === 'mine/a').click()")
+        .await?;
+    page.sees_no(".detail", "mine/b").await?;
+    page.click("History").await?;
+    page.sees(".detail", ", by <i>eve</i>").await
+}

@@ -108,10 +108,13 @@ async function send(path, body, viaGrpc, signal) {
   return response;
 }
 
-/** Reads one of the member's plain HTTP routes as the current user. @param {string} path */
-export async function getJson(path) {
+/**
+ * Reads one of the member's plain HTTP routes as the current user.
+ * @param {string} path @param {string} [body] A question that is too long for a URL, and is posted.
+ */
+export async function getJson(path, body) {
   const headers = session.token ? { token: session.token } : undefined;
-  return (await request(path, { headers })).json();
+  return (await request(path, { method: body ? "POST" : "GET", headers, body })).json();
 }
 
 /** Whether the browser itself can call as the user of its certificate. A reverse proxy cannot. */

@@ -1,4 +1,5 @@
-// The times of revisions, from the member's timeline. A time that the member does not know stays unknown.
+// The times and authors of revisions, from the member's timeline. What the member does not know stays unknown.
+import { escaped } from "../text/bytes.js";
 import { number } from "../text/units.js";
 import { Refusal, getJson } from "./gateway.js";
 
@@ -17,6 +18,21 @@ export async function timesOf(revisions) {
 
 /** @param {number} revision */
 export const timeOf = async (revision) => (await timesOf([revision])).get(revision);
+
+/**
+ * The known authors of up to 1,000 changes by revision, as "by NAME" or "lease ended". It never fails either.
+ * @param {[revision: number, key: Bytes][]} changes @returns {Promise<Map<number, string>>}
+ */
+export async function authorsOf(changes) {
+  if (changes.length === 0) return new Map();
+  const body = JSON.stringify({ changes: changes.map(([revision, key]) => [revision, btoa(key)]) });
+  /** @type {{authors: Wire.Author[]}} */
+  const { authors } = await getJson("timeline/authors", body).catch(() => ({ authors: [] }));
+  return new Map(authors.flatMap((author, at) => (author ? [[changes[at][0], describe(author)]] : [])));
+}
+
+/** @param {NonNullable<Wire.Author>} author */
+const describe = (author) => (author === "lease_ended" ? "lease ended" : `by ${escaped(atob(author.user))}`);
 
 /** The cluster's revision at a time in Unix milliseconds. @param {number} time */
 export async function revisionAt(time) {

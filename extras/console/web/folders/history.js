@@ -1,8 +1,8 @@
-// The tabs "History" and "Recently deleted" of a folder: its changes with their times, and the ways to undo them.
+// The tabs "History" and "Recently deleted" of a folder: its changes, their times and authors, and how to undo them.
 import { count, get } from "../etcd/kv.js";
 import { mayWrite, mayWriteSome, readableSpans } from "../etcd/rights.js";
 import { keySpan } from "../etcd/spans.js";
-import { revisionAt, timesOf } from "../etcd/timeline.js";
+import { authorsOf, revisionAt, timesOf } from "../etcd/timeline.js";
 import { repeat, successive } from "../etcd/timing.js";
 import { restore } from "../keys/edit.js";
 import { keys, localTime, number, parseLocalTime, timeZone } from "../text/units.js";
@@ -101,7 +101,10 @@ async function changeList(prefix, filters, page, actions, tools, signal) {
       changes.changed = false;
       const { since, oldest, trouble } = changes;
       const listed = changes.newestFirst();
-      const times = await timesOf(listed.map(({ revision }) => revision));
+      const [times, authors] = await Promise.all([
+        timesOf(listed.map(({ revision }) => revision)),
+        authorsOf(listed.map(({ revision, keys }) => [revision, keys[0].key])),
+      ]);
       if (shown.aborted) return;
       const bounds =
         until === Infinity
@@ -116,9 +119,16 @@ async function changeList(prefix, filters, page, actions, tools, signal) {
       );
       const lines = listed.map((row) => [
         ...cellsOf(row, prefix, times.get(row.revision)),
+        ...(authors.size > 0 ? [authors.get(row.revision) ?? note("unknown")] : []),
         actions(row, oldest),
       ]);
-      const headings = [`Time (${timeZone()})`, "Revision", "Keys", ""];
+      const headings = [
+        `Time (${timeZone()})`,
+        "Revision",
+        "Keys",
+        ...(authors.size > 0 ? ["Author"] : []),
+        "",
+      ];
       fill(rows, table(headings, lines, "None found so far. Changes appear here as they are read."));
     };
     repeat(draw, REDRAW_MS, shown);

@@ -6,7 +6,7 @@ import { isRefusal } from "../etcd/gateway.js";
 import { get } from "../etcd/kv.js";
 import { mayWrite } from "../etcd/rights.js";
 import { keySpan } from "../etcd/spans.js";
-import { timeOf } from "../etcd/timeline.js";
+import { authorsOf, timeOf } from "../etcd/timeline.js";
 import { repeat } from "../etcd/timing.js";
 import { Watch } from "../etcd/watch.js";
 import { localTime, number } from "../text/units.js";
@@ -28,10 +28,13 @@ async function predecessor(key, revision) {
   }
 }
 
-/** @param {number} revision */
-function timeNote(revision) {
+/** When a change was made, and by whom. @param {Bytes} key @param {number} revision */
+function changeNote(key, revision) {
   const element = note();
-  timeOf(revision).then((time) => fill(element, time ? localTime(time) : "Time unknown"));
+  Promise.all([timeOf(revision), authorsOf([[revision, key]])]).then(([time, authors]) => {
+    const author = authors.get(revision);
+    fill(element, time ? localTime(time) : "Time unknown", author && `, ${author}`);
+  });
   return element;
 }
 
@@ -71,7 +74,7 @@ export class History {
     const load = async (deletion) => {
       const older = await predecessor(this.key, deletion);
       return [
-        heading(`Deleted at revision ${number(deletion)}`, timeNote(deletion)),
+        heading(`Deleted at revision ${number(deletion)}`, changeNote(this.key, deletion)),
         older ? this.#more(older, latest ?? older, left) : note(COMPACTED),
       ];
     };
@@ -118,7 +121,7 @@ export class History {
     const { page } = this;
     return heading(
       `Version ${number(entry.version)}`,
-      timeNote(entry.modified),
+      changeNote(entry.key, entry.modified),
       button(`Tree at ${number(entry.modified)}`, () => page.travel(entry.modified)),
       mayWrite(keySpan(entry.key)) &&
         button(`Restore version ${number(entry.version)}`, async () =>

@@ -1,5 +1,7 @@
 //! `GET /timeline`: times are right or unknown, through restarts, outages and replaced data.
 
+mod authors;
+
 use crate::{
     harness::{ask, cluster::Cluster, network::Fault},
     support::{Server, http, http_get, wait_until},

@@ -105,14 +105,23 @@ pub(super) struct Response {
 
 /// Sends one HTTP request as root.
 pub(super) async fn http(url: &str, method: &str, path: &str) -> Result<Response, String> {
+    http_with_body(url, method, path, b"").await
+}
+
+pub(super) async fn http_with_body(
+    url: &str,
+    method: &str,
+    path: &str,
+    body: &[u8],
+) -> Result<Response, String> {
     let (scheme, address) = url.split_once("://").expect("a URL");
     let answer = timeout(ANSWER_LIMIT, async {
         let socket = TcpStream::connect(address).await?;
         if scheme == "http" {
-            return exchange(socket, address, (method, path)).await;
+            return exchange(socket, address, (method, path), body).await;
         }
         let socket = Pki::shared().client_of("root", Protocol::Http1).connect(socket, address).await?;
-        exchange(socket, address, (method, path)).await
+        exchange(socket, address, (method, path), body).await
     });
     let answer = answer.await.unwrap_or_else(|late| Err(late.into()));
     let answer = answer.map_err(|error| format!("{method} {url}{path}: {error}"))?;
@@ -130,8 +139,9 @@ async fn exchange(
     mut socket: impl AsyncRead + AsyncWrite + Unpin,
     address: &str,
     request: (&str, &str),
+    body: &[u8],
 ) -> io::Result<Answer> {
-    send_async(&mut socket, request, &[("Host", address)], b"").await?;
+    send_async(&mut socket, request, &[("Host", address)], body).await?;
     let mut response = Vec::new();
     // A server may close the connection without ending the TLS session, which is reported as an error.
     let end = socket.read_to_end(&mut response).await;

@@ -8,6 +8,7 @@
 //! `docs/contributing/testing.md` lists the variables that select seeds, features and binaries.
 
 mod archive;
+mod authors;
 mod clients;
 mod deployments;
 mod doctor;

@@ -35,6 +35,9 @@ impl Life {
         if self.uses_v2() {
             self.check_v2().await;
         }
+        if self.has(Feature::Auth) {
+            self.check_authors().await;
+        }
     }
 
     /// Returns the keys at a new revision, at which all members and the watcher must have the same.

@@ -17,7 +17,7 @@ const RECENT_MARKS: usize = 8;
 /// A write, and the times between which it was committed.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Mark {
-    revision: i64,
+    pub(super) revision: i64,
     sent_ms: i64,
     answered_ms: i64,
 }
