@@ -44,7 +44,7 @@
 # Lock the process's memory (mlock) to prevent swapping.
 #memory-mlock: false
 
-# Space quota in bytes, beyond which only reads and deletions are accepted; 0 means 2 GiB, a negative value no limit.
+# Space quota in bytes, beyond which only reads and deletions are accepted; 0 means 2 GiB, a negative value no limit. Reloads.
 #quota-backend-bytes: 0
 
 # bbolt's freelist type: map or array.
@@ -110,10 +110,10 @@
 # Check that an election can be won before starting it, so that a partitioned member cannot depose the leader.
 #pre-vote: true
 
-# History retained by automatic compaction: a duration (5m; a plain number means hours) or a number of revisions; 0 disables it.
+# History retained by automatic compaction: a duration (5m; a plain number means hours) or a number of revisions; 0 disables it. Reloads.
 #auto-compaction-retention: '0'
 
-# How --auto-compaction-retention is interpreted: periodic or revision.
+# How --auto-compaction-retention is interpreted: periodic or revision. Reloads.
 #auto-compaction-mode: 'periodic'
 
 # Deprecation stage of the v2 store. Stages after not-yet make --enable-v2 default to false; no data is dropped.
@@ -125,7 +125,7 @@
 # Allowed TLS 1.2 cipher suites; by default all supported ones.
 #cipher-suites: []
 
-# Origins of other web pages that may send requests; * allows all.
+# Origins of other web pages that may send requests; * allows all. Reloads.
 #cors: ''
 
 # Allowed Host headers of unencrypted HTTP requests; * allows all. By default programs may use any, and browsers only IP addresses, localhost and advertised hosts.
@@ -155,7 +155,7 @@
 # Detail of metrics: basic, or extensive to add gRPC latency histograms.
 #metrics: 'basic'
 
-# Comma-separated key prefixes that each get their own metrics. Not a flag of etcd.
+# Comma-separated key prefixes that each get their own metrics. Not a flag of etcd. Reloads.
 #metrics-prefixes: []
 
 # Additional URLs that serve only /metrics and health checks.
@@ -167,10 +167,10 @@
 # Log destinations: stderr, stdout, systemd/journal or file paths; default means stderr.
 #log-outputs: [default]
 
-# Path of the audit log, which gets one JSON line per request with its user, method and keys. Not a flag of etcd.
+# Path of the audit log, which gets one JSON line per request with its user, method and keys. Not a flag of etcd. Reloads.
 #audit-log: ''
 
-# Minimum log level: debug, info, warn, error, panic or fatal.
+# Minimum log level: debug, info, warn, error, panic or fatal. Reloads.
 #log-level: 'info'
 
 # Log format: json or console. If not set, a terminal gets a compact text format.
@@ -221,13 +221,13 @@
 # Defragment at startup if that frees at least this many megabytes; 0 disables it.
 #bootstrap-defrag-threshold-megabytes: 0
 
-# Defragment automatically when at least this percentage of the database is unused; 0 disables it. Not a flag of etcd.
+# Defragment automatically when at least this percentage of the database is unused; 0 disables it. Not a flag of etcd. Reloads.
 #auto-defrag-free-percent: 0
 
-# Defragment automatically only if at least this many megabytes are unused too. Not a flag of etcd.
+# Defragment automatically only if at least this many megabytes are unused too. Not a flag of etcd. Reloads.
 #auto-defrag-free-megabytes: 100
 
-# Disarm a member's NOSPACE alarm once deletions and compaction have freed enough space. Not a flag of etcd.
+# Disarm a member's NOSPACE alarm once deletions and compaction have freed enough space. Not a flag of etcd. Reloads.
 #auto-disarm-nospace: false
 
 # Timeout for exporting the data of an engine other than bolt to member/snap/db at shutdown, so that the official etcd can start on it; 0s disables the export. Not a flag of etcd.

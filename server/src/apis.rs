@@ -2,16 +2,13 @@
 
 use crate::{
     audit::audited,
-    http::{Access, Http, Role},
+    http::{Access, Http},
 };
 use hyper::{Method, Request, Response, body::Incoming};
 use oxetcd_config::Config;
 use oxetcd_gateway::Gateway;
-use oxetcd_node::{
-    RunningNode,
-    extra::{Audience, Route},
-};
-use oxetcd_services::{Audit, Dispatch};
+use oxetcd_node::extra::{Audience, Route};
+use oxetcd_services::Dispatch;
 use oxetcd_transport::server::{
     Account, Drained, Listener, Remote, ResponseFuture, Text, boxed, redirect_to_clean_path,
 };
@@ -32,26 +29,16 @@ pub(crate) struct Apis {
 
 impl Apis {
     /// Long-running requests end when `closing` is cancelled.
-    pub(crate) fn new(
-        config: &Config,
-        running: &RunningNode,
-        audit: Option<Arc<Audit>>,
-        closing: &CancellationToken,
-    ) -> Self {
-        let member = running.node();
-        let grpc = Arc::new(Dispatch::for_node(member.clone(), closing.clone(), audit.clone()));
+    pub(crate) fn new(config: &Config, http: Http, closing: &CancellationToken) -> Self {
+        let member = http.member.clone();
+        let grpc = Arc::new(Dispatch::for_node(member.clone(), closing.clone(), http.audit.clone()));
         let listen = &config.listen;
         let gateway = listen.grpc_gateway.then(|| {
             let grpc = grpc.clone();
             let call = move |request, remote| grpc.rpc(request, remote, None);
             Arc::new(Gateway::with_service(call, member.limits().max_message_bytes()))
         });
-        Apis {
-            v2: listen.v2.then(|| V2Api { closing: closing.clone() }),
-            http: Http::new(config, running, Role::Client, audit),
-            gateway,
-            grpc,
-        }
+        Apis { v2: listen.v2.then(|| V2Api { closing: closing.clone() }), http, gateway, grpc }
     }
 
     /// The routes of extras for browsers, which need the JSON gateway.
@@ -79,7 +66,7 @@ impl Apis {
         remote: Remote,
         account: Option<Account>,
     ) -> ResponseFuture {
-        if let Some(why) = self.http.access.origin_refusal(&request) {
+        if let Some(why) = self.http.access.load().origin_refusal(&request) {
             let refusal = Status::permission_denied(why);
             return Drained::serve(request, |_| boxed(async { refusal.into_http() }));
         }
@@ -100,7 +87,7 @@ impl Apis {
     /// Serves a request that is not gRPC.
     pub(crate) async fn plain(self: Arc<Self>, request: Request<Drained>, remote: Remote) -> Response<Body> {
         let path = request.uri().path();
-        let access = &self.http.access;
+        let access = self.http.access.load_full();
         if let Some(refusal) = access.client_refusal(&request) {
             return refusal.into_response();
         }
@@ -127,7 +114,7 @@ impl Apis {
         {
             // The v2 API redirects its own paths, by the rules of etcd 3.5.
             let serve = |request| response_of(v2.clone().respond(self.http.member.clone(), request));
-            audited(self.http.audit.as_ref(), request.map(Drained::into_inner), remote, serve).await
+            audited(&self.http.audit, request.map(Drained::into_inner), remote, serve).await
         } else if let Some(redirect) = redirect {
             redirect
         } else if let Some(gateway) = gateway {

@@ -9,12 +9,12 @@ use tonic::body::Body;
 
 /// Serves `request`, and records it in `audit` however it ends.
 pub(crate) async fn audited<B, F: Future<Output = Response<Body>>>(
-    audit: Option<&Arc<Audit>>,
+    audit: &Arc<Audit>,
     mut request: Request<B>,
     remote: Remote,
     serve: impl FnOnce(Request<B>) -> F,
 ) -> Response<Body> {
-    let call = audit.map(|audit| HttpCall::begin(audit, &mut request, remote));
+    let call = audit.is_enabled().then(|| HttpCall::begin(audit, &mut request, remote));
     let response = serve(request).await;
     if let Some(call) = call {
         call.end(response.status());

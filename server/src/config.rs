@@ -8,7 +8,7 @@ pub use oxetcd_config::{
     TlsConfig, TlsOptions, TlsVersion, TracingConfig, Url,
 };
 
-use oxetcd_config::Locate;
+use oxetcd_config::{Changes, Locate};
 use oxetcd_logging::Notice;
 use std::ops::{Deref, DerefMut};
 
@@ -67,6 +67,16 @@ impl Config {
     /// With the first invalid setting.
     pub fn validate_file(content: &[u8]) -> Result<(), ConfigError> {
         CoreConfig::validate_file::<ExtrasConfig>(content)
+    }
+
+    /// This configuration with the reloadable settings that its file has now.
+    pub(crate) fn reloaded(
+        &self,
+        args: &[String],
+        env: &[(String, String)],
+        notices: &mut Vec<Notice>,
+    ) -> Result<(Config, Changes), ConfigError> {
+        self.core.reload(args, env, notices).map(|(core, extras, changes)| (Config { core, extras }, changes))
     }
 
     /// The settings of the core, which reflect any change that a program has made to those of the extras.

@@ -91,7 +91,7 @@ fn main() -> ExitCode {
             let log = config.log.clone();
             let notices = config.notices.clone();
             // A member brings its own worker threads.
-            log_and_run(&log, style, &notices, Builder::new_current_thread(), member(config))
+            log_and_run(&log, style, &notices, Builder::new_current_thread(), member(config, &args))
         }),
     };
     outcome.unwrap_or_else(|exit| exit.with_commit(env!("OXETCD_GIT_SHA")).report())
@@ -146,10 +146,14 @@ fn log_and_run(
     if outcome.is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-async fn member(config: Config) -> Result<(), ProgramError> {
+async fn member(mut config: Config, args: &[String]) -> Result<(), ProgramError> {
     #[cfg(feature = "failpoints")]
     oxetcd_hooks::failpoints::start_from_environment().map_err(ProgramError::Failpoints)?;
     let mut signals = Signals::new()?;
+    // Without a file, SIGHUP ends the process, as it ends etcd. With a file, a SIGHUP during a launch stays
+    // pending until the member serves.
+    let hangups = config.can_reload().then(|| signal(SignalKind::hangup()));
+    let mut hangups = hangups.transpose().map_err(ProgramError::Signals)?;
     loop {
         let member = tokio::select! {
             member = Member::launch(config.clone()) => member?,
@@ -157,9 +161,18 @@ async fn member(config: Config) -> Result<(), ProgramError> {
             () = signals.any() => return Ok(()),
         };
         notify_ready();
+        let reloading = async {
+            while let Some(hangups) = &mut hangups
+                && hangups.recv().await.is_some()
+            {
+                member.reload(&mut config, args, &config::environment());
+            }
+            std::future::pending().await
+        };
         let has_failed = tokio::select! {
             () = signals.any() => false,
             () = member.failed() => true,
+            never = reloading => never,
         };
         match member.shutdown().await {
             Err(error) if Member::prepare_replacement(&config, &error) && has_failed => {}

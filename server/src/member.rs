@@ -1,5 +1,6 @@
 //! A running member and its listeners.
 
+mod reload;
 mod root_user;
 mod smb;
 
@@ -9,12 +10,13 @@ use crate::{
     apis::Apis,
     config::{Config, CoreConfig},
     extras::{self, Extras},
-    http::{Http, PeerCertificates, PeerHttp, Role, check_all},
+    http::{Access, Http, PeerCertificates, PeerHttp, Role, check_all},
     port::{Port, Speaks},
     runtime::{self, MemberRuntime},
     sockets::{Addresses, Sockets, net_limits},
     waiting,
 };
+use arc_swap::ArcSwap;
 use futures::future::BoxFuture;
 use oxetcd_checks::{RootPassword, certificates, check_unnamed_dir, membership, read_root_password};
 use oxetcd_node::{FatalError, Node, PreparedNode, RestoreAgreement, RunningNode};
@@ -37,6 +39,8 @@ pub struct Member {
     pub(crate) node: Node,
     running: RunningNode,
     addresses: Addresses,
+    access: Arc<ArcSwap<Access>>,
+    audit: Arc<Audit>,
     servers: JoinSet<()>,
     /// The peer listeners, which stop last.
     peer_servers: JoinSet<()>,
@@ -55,12 +59,20 @@ impl std::fmt::Debug for Member {
 }
 
 impl Member {
-    fn new(running: RunningNode, addresses: Addresses, mut runtime: MemberRuntime) -> Self {
+    fn new(
+        running: RunningNode,
+        addresses: Addresses,
+        access: Access,
+        audit: Arc<Audit>,
+        mut runtime: MemberRuntime,
+    ) -> Self {
         runtime.closer = Some(running.closer());
         Member {
             node: running.node(),
             running,
             addresses,
+            access: Arc::new(ArcSwap::from_pointee(access)),
+            audit,
             servers: JoinSet::new(),
             peer_servers: JoinSet::new(),
             closing: CancellationToken::new(),
@@ -144,8 +156,8 @@ impl Member {
         extras.find_cluster(&mut prepared, &runtime, factory.is_some()).await?;
         let config = prepared.config().clone();
         let sockets = Sockets::bind(&prepared, &runtime.control).await?;
-        let open_audit = |path| Audit::append_to(path, prepared.metrics().audit_dropped.clone());
-        let audit = config.observe.audit_log.as_deref().map(open_audit).transpose()?;
+        let audit = Audit::new(prepared.metrics().audit_dropped.clone());
+        audit.open(config.observe.audit_log.as_deref())?;
         let opened = extras.open(prepared, factory).await?;
         let (opened, sockets) = waiting::agree_on_revision(opened, sockets, &runtime).await?;
         let restore = opened.restore_agreement();
@@ -155,10 +167,10 @@ impl Member {
         let effective = opened.prepared().config().clone();
         let run = async { opened.run(|host| extras.plug_in(&effective, host)) };
         let running = runtime::within(runtime.control.clone(), run).await?;
-        let mut member = Member::new(running, sockets.addresses(), runtime);
+        let mut member = Member::new(running, sockets.addresses(), Access::of(&config), audit, runtime);
         // Peers are served first: joining needs a leader.
         let Sockets { client, client_http, metrics, peer } = sockets;
-        member.serve_peers(&config, peer, audit.as_ref(), restore);
+        member.serve_peers(&config, peer, restore);
         member.serve_metrics(&config, metrics);
         member.monitor_certificates(certificates);
         member.check_membership(&config).await;
@@ -179,7 +191,7 @@ impl Member {
         }
         check_all(&member.node, member.running.extras()).await;
         if may_serve && !member.running.is_removed() {
-            member.serve_clients(&config, (client, client_http), audit);
+            member.serve_clients(&config, (client, client_http));
         }
         Ok(member)
     }
@@ -206,13 +218,16 @@ impl Member {
         }
     }
 
+    fn http(&self, role: Role) -> Http {
+        Http::new(&self.running, role, self.access.clone(), self.audit.clone())
+    }
+
     fn serve_clients(
         &mut self,
         config: &CoreConfig,
         (listeners, http_listeners): (Vec<Listener>, Vec<Listener>),
-        audit: Option<Arc<Audit>>,
     ) {
-        let apis = Arc::new(Apis::new(config, &self.running, audit, &self.closing));
+        let apis = Arc::new(Apis::new(config, self.http(Role::Client), &self.closing));
         let limits = net_limits(config);
         let speaks = if http_listeners.is_empty() { Speaks::Everything } else { Speaks::Grpc };
         let listeners = listeners.into_iter().map(|listener| (listener, speaks));
@@ -274,7 +289,6 @@ impl Member {
         &mut self,
         config: &CoreConfig,
         listeners: Vec<Listener>,
-        audit: Option<&Arc<Audit>>,
         restore: Option<Arc<RestoreAgreement>>,
     ) {
         for listener in listeners {
@@ -284,7 +298,7 @@ impl Member {
                 terminal.routine = true,
                 "serving peers"
             );
-            let http = Http::new(config, &self.running, Role::Peer, audit.cloned());
+            let http = self.http(Role::Peer);
             let handler = Arc::new(PeerHttp {
                 http: Arc::new(http),
                 certificates: PeerCertificates::of(config),
@@ -300,7 +314,7 @@ impl Member {
     fn serve_metrics(&mut self, config: &CoreConfig, listeners: Vec<Listener>) {
         for listener in listeners {
             tracing::info!(address = listener.address(), traffic = "metrics", "serving HTTP");
-            let http = Arc::new(Http::new(config, &self.running, Role::Metrics, None));
+            let http = Arc::new(self.http(Role::Metrics));
             let serving = serve(listener, http, net_limits(config), self.closing.clone());
             self.servers.spawn(self.running.essential("metrics-listener", serving));
         }

@@ -4,9 +4,9 @@
 eval "unit_$(declare -f systemctl)"
 systemctl() { [ "$1" = disable ] || unit_systemctl "$@"; }
 
-all_are_healthy() { follow docs/operations.md "Change a setting" 2; }
+all_are_healthy() { follow docs/operations.md "Change a setting" 3; }
 restart() {
-    on $1 docs/operations.md "Change a setting" 1
+    on $1 docs/operations.md "Change a setting" 2
     all_are_healthy
 }
 # prepare_host N NAME: copies the settings from host 1.

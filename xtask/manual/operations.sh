@@ -4,10 +4,13 @@
 start_production_cluster
 follow docs/operations.md "Check a cluster"
 
-# The second setting is for "Two sites".
+# The first setting is for "Two sites".
 for n in 1 2 3; do
-    printf 'quota-backend-bytes: 4000000\nmax-learners: 2\n' >>host$n/etc/etcd/etcd.conf.yml
+    echo 'max-learners: 2' >>host$n/etc/etcd/etcd.conf.yml
     restart $n
+    echo 'quota-backend-bytes: 4000000' >>host$n/etc/etcd/etcd.conf.yml
+    on $n docs/operations.md "Change a setting" 1
+    eventually grep 'reloaded the configuration file.*quota-backend-bytes' host$n/log
 done
 
 is_full() { head -c 500000 /dev/zero | etcdctl put filler 2>&1 | grep 'database space exceeded'; }

@@ -32,6 +32,11 @@ has_exited() { ! grep -qs '^State:.[^Z]' "/proc/$1/status"; }
 systemctl() {
     local dir=$top/host$host
     local PATH=$dir/bin:$PATH
+    # The tests of the server run the unit's own lines.
+    if [ "$1" = reload ]; then
+        $(unit_command ExecReload) && kill -HUP "$(<"$dir/pid")"
+        return
+    fi
     if [[ $1 =~ ^(stop|restart)$ && -e $dir/pid ]]; then
         kill "$(<"$dir/pid")"
         eventually has_exited "$(<"$dir/pid")"

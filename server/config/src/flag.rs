@@ -20,6 +20,8 @@ pub struct Flag {
     pub list_in_file: bool,
     /// Whether it has an effect.
     pub effect: Effect,
+    /// Whether a running member applies a new value when it reloads its configuration file.
+    pub reloads: bool,
 }
 
 /// The type of a flag's value.
@@ -122,7 +124,7 @@ pub(super) fn deprecation_summary(message: &str) -> &str {
 /// A working flag whose file key is its name.
 pub const fn flag(name: &'static str, kind: Kind, default: &'static str, help: &'static str) -> Flag {
     let list_in_file = matches!(kind, Kind::List);
-    Flag { name, kind, default, help, key: Key::Same, list_in_file, effect: Effect::Works }
+    Flag { name, kind, default, help, key: Key::Same, list_in_file, effect: Effect::Works, reloads: false }
 }
 
 impl Flag {
@@ -148,6 +150,12 @@ impl Flag {
     #[must_use]
     pub const fn with_effect(self, effect: Effect) -> Self {
         Flag { effect, ..self }
+    }
+
+    /// Lets a reload change it. The code that uses the flag must then follow the reloaded configuration.
+    #[must_use]
+    pub const fn reloads(self) -> Self {
+        Flag { reloads: true, ..self }
     }
 
     /// Its key in the file.

@@ -47,6 +47,7 @@ mod port;
 pub mod prompt;
 mod raft;
 mod reference;
+mod reload;
 mod secrets;
 mod sections;
 mod security;
@@ -80,6 +81,7 @@ pub use paths::Locate;
 pub use peer_urls::{DnsRetry, compare_peer_urls};
 pub use raft::RaftConfig;
 pub use reference::{reference, sample};
+pub use reload::Changes;
 pub use secrets::{password_ranges, redacted_url, shown_arguments};
 pub use sections::{Section, parse_sections};
 pub use security::{AuthConfig, RootPasswordVariable, SecurityConfig, TlsConfig, TlsOptions, TlsVersion};
@@ -136,6 +138,8 @@ pub struct Config {
     pub notices: Vec<Notice>,
     /// The default data directory, if it is empty and `default.etcd` beside it holds data.
     empty_default_dir: Option<PathBuf>,
+    /// The values that a reload compares the file with; `None` without a file that can be read again.
+    from_file: Option<reload::FileSettings>,
 }
 
 /// Parses a duration in Go's syntax (`1h30m`); a negative one becomes zero.
@@ -223,6 +227,8 @@ impl Config {
         }
         if let Some(path) = &file {
             notices.push(loaded(path));
+            // A pipe would be empty the second time, which would reset every setting.
+            config.from_file = Path::new(path).is_file().then_some(reload::FileSettings(settings));
         }
         notices.push(Notice::new(Level::Info, "Running: ").routine().with("args", shown_arguments(args)));
         config.notices.clone_from(notices);
@@ -314,6 +320,7 @@ impl Config {
             delegated: Delegated::default(),
             notices: Vec::new(),
             empty_default_dir: None,
+            from_file: None,
         };
         let extras = X::read(settings, &mut config, notices)?;
         cert_auth::check(&config, &settings.cert_auth_mentions)?;

@@ -28,6 +28,8 @@ You can give a setting in three ways:
 * As a key in the YAML file that `--config-file` names, such as `data-dir: x`. The key is the flag's name, unless the flag's entry below
   gives another, in which `a.b` stands for the key `b` in the section `a`. **If you use a file, all other flags and variables are ignored**, except for the root password.
 
+A member applies the settings that are marked \"Reloads\" when it [reloads its file](operations.md#change-a-setting). All others need a restart.
+
 [The sample file](../packaging/etcd.conf.yml) has every key at its default. The file is parsed as etcd parses it: YAML 1.1 or JSON, with
 case-insensitive keys. If a key appears twice, the last value wins, and the values that a YAML merge key (`<<`) brings in override the keys
 above it. Unlike in etcd, you can write a number where a string is expected, and a duration as `10m` instead of in nanoseconds.
@@ -150,7 +152,12 @@ fn item(flag: &Flag, out: &mut String) {
         None => " It has no key.".to_owned(),
     };
     let description = sentence(flag.help, flag.effect);
-    let _ = writeln!(out, "* `--{}{equals}{default}`{kind}: {description}{key}", flag.name);
+    let _ =
+        writeln!(out, "* `--{}{equals}{default}`{kind}: {description}{key}{}", flag.name, reload_mark(flag));
+}
+
+fn reload_mark(flag: &Flag) -> &'static str {
+    if flag.reloads { " Reloads." } else { "" }
 }
 
 fn sentence(help: &str, effect: Effect) -> String {
@@ -184,7 +191,13 @@ fn level(table: Table, prefix: &str, depth: usize, out: &mut String) {
         let Some(rest) = flag.file_key().and_then(|key| key.strip_prefix(prefix)) else { continue };
         match rest.split_once('.') {
             None => {
-                let _ = write!(out, "\n# {}\n#{indent}{rest}: {}\n", flag.help, in_file(flag));
+                let _ = write!(
+                    out,
+                    "\n# {}{}\n#{indent}{rest}: {}\n",
+                    flag.help,
+                    reload_mark(flag),
+                    in_file(flag)
+                );
             }
             Some((section, _)) if !sections.contains(&section) => sections.push(section),
             Some(_) => {}

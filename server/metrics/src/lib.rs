@@ -59,11 +59,7 @@ pub use store::StoreMetrics;
 use parking_lot::Mutex;
 use process::ProcessMetrics;
 use prometheus::{IntCounter, IntCounterVec, Registry};
-use std::{
-    fmt,
-    sync::{Arc, OnceLock},
-    time::Duration,
-};
+use std::{fmt, sync::Arc, time::Duration};
 pub use trace_types::{SpanValue, TracesError};
 pub use traces::{ChildSpan, ParentSpan, Span, Traces};
 
@@ -97,8 +93,8 @@ pub struct Metrics {
     pub appends: AppendStats,
     /// Requests dropped from the audit log.
     pub audit_dropped: IntCounter,
-    /// Per-prefix metrics, if any prefixes are configured.
-    pub prefixes: OnceLock<PrefixMetrics>,
+    /// Per-prefix metrics.
+    pub prefixes: PrefixMetrics,
     process: ProcessMetrics,
     scrapes: IntCounterVec,
     samplers: Mutex<Vec<Sampler>>,
@@ -143,7 +139,7 @@ impl Metrics {
                 "oxetcd_audit_dropped_total",
                 "Requests dropped from the audit log because it was too slow or could not be written.",
             ),
-            prefixes: OnceLock::new(),
+            prefixes: PrefixMetrics::new(&registrar),
             process: ProcessMetrics::new(&registrar),
             scrapes,
             samplers: Mutex::new(Vec::new()),
@@ -154,13 +150,6 @@ impl Metrics {
     /// Creates the metrics of an extra.
     pub fn registrar(&self) -> Registrar<'_> {
         Registrar(&self.registry)
-    }
-
-    /// Enables per-prefix metrics. Only the first call with prefixes has an effect.
-    pub fn by_prefix(&self, prefixes: &[String]) {
-        if !prefixes.is_empty() {
-            self.prefixes.get_or_init(|| PrefixMetrics::new(&self.registry, prefixes));
-        }
     }
 
     /// Registers a callback that runs before every scrape, to update gauges.

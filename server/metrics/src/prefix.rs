@@ -5,16 +5,24 @@
 //! one that it matches.
 
 use crate::registrar::Registrar;
+use arc_swap::ArcSwap;
 use oxetcd_api::{Event, EventKind};
-use prometheus::{IntCounter, IntGauge, Registry};
+use prometheus::{IntCounter, IntCounterVec, IntGauge, IntGaugeVec};
 
 /// Per-prefix metrics.
 #[derive(Debug)]
-pub struct PrefixMetrics(Vec<OfPrefix>);
+pub struct PrefixMetrics {
+    puts: IntCounterVec,
+    put_bytes: IntCounterVec,
+    deletes: IntCounterVec,
+    ranges: IntCounterVec,
+    keys: IntGaugeVec,
+    current: ArcSwap<Vec<OfPrefix>>,
+}
 
 #[derive(Debug)]
 struct OfPrefix {
-    prefix: Vec<u8>,
+    prefix: String,
     puts: IntCounter,
     put_bytes: IntCounter,
     deletes: IntCounter,
@@ -22,39 +30,60 @@ struct OfPrefix {
     keys: IntGauge,
 }
 
+impl OfPrefix {
+    fn matches(&self, key: &[u8]) -> bool {
+        key.starts_with(self.prefix.as_bytes())
+    }
+}
+
 impl PrefixMetrics {
-    /// Registers one set of metrics for each of the distinct `prefixes`.
-    pub(super) fn new(registry: &Registry, prefixes: &[String]) -> Self {
-        let to = Registrar(registry);
+    /// Registers the metrics, which have no series until they get prefixes.
+    pub(super) fn new(to: &Registrar<'_>) -> Self {
         let labels = &["prefix"];
         let counters = |name: &str, help: &str| to.counters(&format!("oxetcd_prefix_{name}"), help, labels);
-        let puts = counters("puts_total", "Applied puts of keys with the prefix.");
-        let put_bytes = counters("put_bytes_total", "Record bytes written by puts with the prefix.");
-        let deletes = counters("deletes_total", "Applied deletions of keys with the prefix.");
-        let ranges = counters("ranges_total", "Range reads on this member whose start key has the prefix.");
-        let keys = to.gauges("oxetcd_prefix_keys", "Current number of keys with the prefix.", labels);
+        PrefixMetrics {
+            puts: counters("puts_total", "Applied puts of keys with the prefix."),
+            put_bytes: counters("put_bytes_total", "Record bytes written by puts with the prefix."),
+            deletes: counters("deletes_total", "Applied deletions of keys with the prefix."),
+            ranges: counters("ranges_total", "Range reads on this member whose start key has the prefix."),
+            keys: to.gauges("oxetcd_prefix_keys", "Current number of keys with the prefix.", labels),
+            current: ArcSwap::default(),
+        }
+    }
+
+    /// Exports one set of series for each of the distinct `prefixes`, and removes all others. A prefix that
+    /// stays keeps its counts.
+    pub fn set(&self, prefixes: &[String]) {
         let of = |prefix: &String| {
             let label = &[prefix.as_str()];
             OfPrefix {
-                prefix: prefix.clone().into_bytes(),
-                puts: puts.with_label_values(label),
-                put_bytes: put_bytes.with_label_values(label),
-                deletes: deletes.with_label_values(label),
-                ranges: ranges.with_label_values(label),
-                keys: keys.with_label_values(label),
+                prefix: prefix.clone(),
+                puts: self.puts.with_label_values(label),
+                put_bytes: self.put_bytes.with_label_values(label),
+                deletes: self.deletes.with_label_values(label),
+                ranges: self.ranges.with_label_values(label),
+                keys: self.keys.with_label_values(label),
             }
         };
-        PrefixMetrics(prefixes.iter().map(of).collect())
+        let previous = self.current.swap(Vec::from_iter(prefixes.iter().map(of)).into());
+        for removed in previous.iter().filter(|one| !prefixes.contains(&one.prefix)) {
+            let label = &[removed.prefix.as_str()];
+            for counters in [&self.puts, &self.put_bytes, &self.deletes, &self.ranges] {
+                let _ = counters.remove_label_values(label);
+            }
+            let _ = self.keys.remove_label_values(label);
+        }
     }
 
-    fn of<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = &'a OfPrefix> + 'a {
-        self.0.iter().filter(move |one| key.starts_with(&one.prefix))
+    /// Whether no prefix is counted.
+    pub fn is_empty(&self) -> bool {
+        self.current.load().is_empty()
     }
 
     /// Counts applied changes.
     pub fn changed(&self, events: &[Event]) {
-        for event in events {
-            for one in self.of(&event.key) {
+        for one in self.current.load().iter() {
+            for event in events.iter().filter(|event| one.matches(&event.key)) {
                 match event.kind {
                     EventKind::Put => {
                         one.puts.inc();
@@ -68,15 +97,15 @@ impl PrefixMetrics {
 
     /// Counts a range read that starts at `key`.
     pub fn read(&self, key: &[u8]) {
-        for one in self.of(key) {
+        for one in self.current.load().iter().filter(|one| one.matches(key)) {
             one.ranges.inc();
         }
     }
 
     /// Updates the key counts; `count` returns the number of keys with a prefix.
     pub fn count_keys(&self, count: impl Fn(&[u8]) -> i64) {
-        for one in &self.0 {
-            one.keys.set(count(&one.prefix));
+        for one in self.current.load().iter() {
+            one.keys.set(count(one.prefix.as_bytes()));
         }
     }
 }

@@ -43,7 +43,7 @@ fn purpose_of(path: &str) -> CallPurpose {
 /// All gRPC services of a member.
 pub struct Dispatch {
     node: Node,
-    audit: Option<Arc<Audit>>,
+    audit: Arc<Audit>,
     watch: WatchService,
     health: HealthService,
     reflection: Reflection,
@@ -53,7 +53,7 @@ pub struct Dispatch {
 
 impl Dispatch {
     /// The services over `node`. Streams end when `closing` is cancelled.
-    pub fn for_node(node: Node, closing: CancellationToken, audit: Option<Arc<Audit>>) -> Self {
+    pub fn for_node(node: Node, closing: CancellationToken, audit: Arc<Audit>) -> Self {
         Dispatch {
             watch: WatchService { node: node.clone(), closing: closing.clone() },
             health: HealthService::new(closing.clone()),
@@ -74,11 +74,11 @@ impl Dispatch {
         path: impl FnOnce() -> Cow<'static, str>,
     ) -> Context {
         let mut credentials = Credentials::from_request(request);
-        if let Some(audit) = self.audit.clone() {
+        if self.audit.is_enabled() {
             credentials.seen = Some(UserSlot::for_request(request));
             let user = credentials.seen.clone();
             call.audit(Audited {
-                audit,
+                audit: self.audit.clone(),
                 path: path(),
                 remote,
                 user,

@@ -15,9 +15,9 @@ mod restore;
 mod waiting;
 
 use crate::audit::audited;
+use arc_swap::ArcSwap;
 use http::{Method, StatusCode};
 use hyper::{Request, body::Incoming};
-use oxetcd_config::Config;
 use oxetcd_node::{
     Context, Error, Node, RunningNode,
     extra::{Audience, Extra, Route},
@@ -50,21 +50,26 @@ pub(crate) enum Role {
 pub(crate) struct Http {
     /// The member.
     pub(crate) member: Node,
-    /// The checks of browser requests.
-    pub(crate) access: Access,
+    /// The checks of browser requests, which a reload replaces.
+    pub(crate) access: Arc<ArcSwap<Access>>,
     /// Selects the routes.
     role: Role,
-    pub(crate) audit: Option<Arc<Audit>>,
+    pub(crate) audit: Arc<Audit>,
     extras: Arc<[Arc<dyn Extra>]>,
     /// The routes of the extras, for all listeners.
     routes: Vec<Route>,
 }
 
 impl Http {
-    pub(crate) fn new(config: &Config, running: &RunningNode, role: Role, audit: Option<Arc<Audit>>) -> Http {
+    pub(crate) fn new(
+        running: &RunningNode,
+        role: Role,
+        access: Arc<ArcSwap<Access>>,
+        audit: Arc<Audit>,
+    ) -> Http {
         let extras = running.extras().clone();
         let routes = extras.iter().cloned().flat_map(Extra::routes).collect();
-        Http { member: running.node(), access: Access::of(config), role, audit, extras, routes }
+        Http { member: running.node(), access, role, audit, extras, routes }
     }
 
     pub(crate) fn routes_for(&self, audience: Audience) -> impl Iterator<Item = &Route> {
@@ -95,8 +100,10 @@ impl Http {
         // Lease requests are audited by the member that forwards them, and a report only reads.
         let is_exempt =
             request.method().is_safe() || [LEASE_RENEW, LEASE_TIME_TO_LIVE, MEMBER_REPORT].contains(&path);
-        let audit = if is_exempt { None } else { self.audit.as_ref() };
-        audited(audit, request, remote, |request| self.route(request)).await
+        if is_exempt || self.role == Role::Metrics {
+            return self.route(request).await;
+        }
+        audited(&self.audit, request, remote, |request| self.route(request)).await
     }
 
     async fn route(&self, request: Request<Drained>) -> http::Response<tonic::body::Body> {
@@ -228,7 +235,7 @@ impl Handler for Http {
         _: Option<Account>,
     ) -> ResponseFuture {
         let this = self.clone();
-        Drained::serve(request, |request| match this.access.intercept(&request) {
+        Drained::serve(request, |request| match this.access.load().intercept(&request) {
             Some(response) => boxed(async { response }),
             None => boxed(async move { this.answer(request, remote).await }),
         })

@@ -30,7 +30,7 @@ impl Handler for PeerHttp {
         _: Option<Account>,
     ) -> ResponseFuture {
         // Raft's routes need these checks too: one CA often signs the certificates of members and browsers.
-        if let Some(response) = self.http.access.intercept(&request) {
+        if let Some(response) = self.http.access.load().intercept(&request) {
             return respond(request, response);
         }
         match self.certificates.judge(&self.http.member, &request) {

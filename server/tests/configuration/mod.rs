@@ -8,6 +8,7 @@ mod packaged;
 mod passwords;
 mod priority;
 mod readiness;
+mod reload;
 mod root_password;
 mod slow_dns;
 mod without_extras;

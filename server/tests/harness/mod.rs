@@ -5,6 +5,7 @@ pub(crate) mod ask;
 pub(crate) mod autopilot;
 mod changes;
 pub(crate) mod cluster;
+mod config_file;
 #[cfg(feature = "postgres")]
 pub(crate) mod database;
 pub(crate) mod load;

@@ -92,7 +92,7 @@ fn settings(cluster: &Cluster, report: &mut Report) {
             .finding(Warning, "unequal-settings", "Members have different settings.")
             .evidence(format!("--{flag} is {}", values.join("; ")))
             .note("The smallest quota stops the writes of the whole cluster. Other settings make the result depend on")
-            .note("the member or on the leader. Give all members the same values, and restart one at a time.");
+            .note("the member or on the leader. Give all members the same values, and reload or restart one at a time.");
     }
 }
 

@@ -173,6 +173,9 @@ fn quota(cluster: &Cluster, alarms: &[(u64, &str)], is_intact: bool, report: &mu
     revision.is_some()
 }
 
+/// How a new quota or retention takes effect.
+const RELOAD: &str = "Reload oxetcd members that have a configuration file (systemctl reload etcd). Restart others one at a time.";
+
 /// Whether the member would be nearly full even after a defragmentation. RocksDB counts removed records until
 /// then.
 fn is_full_of_records(node: &MemberState) -> bool {
@@ -183,8 +186,9 @@ fn is_full_of_records(node: &MemberState) -> bool {
 /// The remedy for a full store that has no history left. Clearing the alarm alone would only raise it again.
 fn advise_on_current_keys(cluster: &Cluster, has_alarm: bool, finding: &mut Finding) {
     finding
-        .note("The history is compacted already, so current keys fill the store. Raise --quota-backend-bytes on every member,")
-        .note("one at a time. Or delete keys, and run doctor again to have their space freed. This shows the largest prefixes:")
+        .note("The history is compacted already, so current keys fill the store. Raise --quota-backend-bytes on every member.")
+        .note(RELOAD)
+        .note("Or delete keys, and run doctor again to have their space freed. This shows the largest prefixes:")
         .note(cluster.command("top --once"));
     if has_alarm {
         finding.note("Once there is room, clear the alarm:").note(cluster.command("alarm disarm"));
@@ -253,6 +257,7 @@ fn history(cluster: &Cluster, omits_compaction: bool, report: &mut Report) {
             .step(compaction(cluster, (revision * 0.9) as i64));
     }
     finding
-        .note("If automatic compaction is off, restart one member at a time with --auto-compaction-retention=1h. If it is on,")
-        .note("its first period has not passed yet: shorten the retention if the quota will not last that long.");
+        .note("If automatic compaction is off, set --auto-compaction-retention=1h on every member. If it is on,")
+        .note("its first period has not passed yet: shorten the retention if the quota will not last that long.")
+        .note(RELOAD);
 }

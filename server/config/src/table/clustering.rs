@@ -60,9 +60,9 @@ flags! {
     PRE_VOTE: Bool = "pre-vote", "true";
     /// History retained by automatic compaction: a duration (5m; a plain number means hours) or a number of
     /// revisions; 0 disables it.
-    AUTO_COMPACTION_RETENTION: Text = "auto-compaction-retention", "0";
+    AUTO_COMPACTION_RETENTION: Text = "auto-compaction-retention", "0", reloads();
     /// How --auto-compaction-retention is interpreted: periodic or revision.
-    AUTO_COMPACTION_MODE: Text = "auto-compaction-mode", "periodic";
+    AUTO_COMPACTION_MODE: Text = "auto-compaction-mode", "periodic", reloads();
     /// Deprecation stage of the v2 store. Stages after not-yet make --enable-v2 default to false; no data is
     /// dropped.
     V2_DEPRECATION: Choices(&["not-yet", "write-only", "write-only-skip-check", "write-only-drop-data", "gone"]) =

@@ -23,12 +23,12 @@ flags! {
     BOOTSTRAP_DEFRAG_THRESHOLD_MEGABYTES: Uint = "bootstrap-defrag-threshold-megabytes", "0";
     /// Defragment automatically when at least this percentage of the database is unused; 0 disables it. Not a
     /// flag of etcd.
-    AUTO_DEFRAG_FREE_PERCENT: Uint = "auto-defrag-free-percent", "0";
+    AUTO_DEFRAG_FREE_PERCENT: Uint = "auto-defrag-free-percent", "0", reloads();
     /// Defragment automatically only if at least this many megabytes are unused too. Not a flag of etcd.
-    AUTO_DEFRAG_FREE_MEGABYTES: Uint = "auto-defrag-free-megabytes", "100";
+    AUTO_DEFRAG_FREE_MEGABYTES: Uint = "auto-defrag-free-megabytes", "100", reloads();
     /// Disarm a member's NOSPACE alarm once deletions and compaction have freed enough space. Not a flag of
     /// etcd.
-    AUTO_DISARM_NOSPACE: Bool = "auto-disarm-nospace", "false";
+    AUTO_DISARM_NOSPACE: Bool = "auto-disarm-nospace", "false", reloads();
     /// Timeout for exporting the data of an engine other than bolt to member/snap/db at shutdown, so that the
     /// official etcd can start on it; 0s disables the export. Not a flag of etcd.
     STOP_EXPORT_TIMEOUT: Duration = "stop-export-timeout", "1m0s";

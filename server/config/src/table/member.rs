@@ -39,7 +39,7 @@ flags! {
     MEMORY_MLOCK: Bool = "memory-mlock", "false";
     /// Space quota in bytes, beyond which only reads and deletions are accepted; 0 means 2 GiB, a negative
     /// value no limit.
-    QUOTA_BACKEND_BYTES: Int = "quota-backend-bytes", "0";
+    QUOTA_BACKEND_BYTES: Int = "quota-backend-bytes", "0", reloads();
     /// bbolt's freelist type: map or array.
     BACKEND_BBOLT_FREELIST_TYPE: Text = "backend-bbolt-freelist-type", "",
         with_effect(Never("no storage engine here uses bbolt's freelist types"));

@@ -9,7 +9,7 @@ flags! {
     /// Detail of metrics: basic, or extensive to add gRPC latency histograms.
     METRICS: Text = "metrics", "basic";
     /// Comma-separated key prefixes that each get their own metrics. Not a flag of etcd.
-    METRICS_PREFIXES: Set = "metrics-prefixes", "", listed();
+    METRICS_PREFIXES: Set = "metrics-prefixes", "", listed(), reloads();
     /// Additional URLs that serve only /metrics and health checks.
     LISTEN_METRICS_URLS: Urls = "listen-metrics-urls", "";
 }
@@ -22,9 +22,9 @@ flags! {
     LOG_OUTPUTS: Set = "log-outputs", "default", listed();
     /// Path of the audit log, which gets one JSON line per request with its user, method and keys. Not a flag
     /// of etcd.
-    AUDIT_LOG: Text = "audit-log", "";
+    AUDIT_LOG: Text = "audit-log", "", reloads();
     /// Minimum log level: debug, info, warn, error, panic or fatal.
-    LOG_LEVEL: Text = "log-level", "info";
+    LOG_LEVEL: Text = "log-level", "info", reloads();
     /// Log format: json or console. If not set, a terminal gets a compact text format.
     LOG_FORMAT: Text = "log-format", "json";
     /// Rotate the log file when it reaches its size limit.

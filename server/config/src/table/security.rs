@@ -50,7 +50,7 @@ flags! {
     /// Allowed TLS 1.2 cipher suites; by default all supported ones.
     CIPHER_SUITES: List = "cipher-suites", "";
     /// Origins of other web pages that may send requests; * allows all.
-    CORS: Origins = "cors", "";
+    CORS: Origins = "cors", "", reloads();
     /// Allowed Host headers of unencrypted HTTP requests; * allows all. By default programs may use any, and
     /// browsers only IP addresses, localhost and advertised hosts.
     HOST_WHITELIST: Set = "host-whitelist", "";

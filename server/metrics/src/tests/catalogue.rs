@@ -22,7 +22,7 @@ pub(super) struct Family {
 /// Touches every series that appears with its first use.
 pub(super) fn used() -> Arc<Metrics> {
     let metrics = Metrics::new(MetricsLevel::Extensive);
-    metrics.by_prefix(&["a/".to_owned()]);
+    metrics.prefixes.set(&["a/".to_owned()]);
     let took = Duration::from_millis(3);
     let server = &metrics.server;
     server.applied(Op::Put, true, took);

@@ -6,6 +6,7 @@
 
 mod damage;
 mod defrag;
+mod policy;
 mod view;
 
 pub(crate) use damage::{is_store_damage, is_unavailable};
@@ -18,6 +19,7 @@ use crate::{
 };
 use arc_swap::{ArcSwap, Guard};
 use futures::{FutureExt, future::BoxFuture};
+use oxetcd_config::Config;
 use oxetcd_machine::{Machine, MemberId};
 use oxetcd_metrics::Metrics;
 use oxetcd_storage::Size;
@@ -42,7 +44,7 @@ pub(crate) struct Database {
     dir: Option<HeldDir>,
     /// The state machine, which a snapshot from the leader replaces.
     machine: ArcSwap<Machine>,
-    quota_bytes: Option<u64>,
+    policy: watch::Sender<policy::SpacePolicy>,
     /// The engine's last measured size.
     size: Mutex<Size>,
     /// Set by each commit of the engine, and cleared when the commit loop measures the size.
@@ -69,7 +71,7 @@ impl Database {
         member_id: MemberId,
         dir: Option<HeldDir>,
         machine: Machine,
-        quota_bytes: Option<u64>,
+        config: &Config,
         shutdown: Shutdown,
         metrics: Arc<Metrics>,
     ) -> Self {
@@ -78,7 +80,7 @@ impl Database {
             dir,
             compacted: watch::Sender::new(i64::MIN),
             machine: ArcSwap::from_pointee(machine),
-            quota_bytes,
+            policy: watch::Sender::default(),
             size: Mutex::default(),
             is_size_stale: Arc::default(),
             committing: Stall::default(),
@@ -90,6 +92,7 @@ impl Database {
             shutdown,
             metrics,
         };
+        database.set_policy(config);
         database.meter(&database.machine());
         database.measure();
         database

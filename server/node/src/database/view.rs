@@ -47,7 +47,7 @@ impl OpenView {
             checkpoint: buffer.checkpoint()?,
             shutdown: database.shutdown.clone(),
             member_id: database.member_id,
-            quota_bytes: database.quota_bytes,
+            quota_bytes: database.policy().quota_bytes,
         };
         OpenView::over(Box::new(guarded), &buffer, &database.metrics)
     }

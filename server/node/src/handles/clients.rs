@@ -100,7 +100,7 @@ impl Clients<'_> {
     pub async fn report(self, context: &Context, wants_largest_prefix: bool) -> Result<String, Error> {
         static REPORTING: Semaphore = Semaphore::const_new(1);
         context.require_admin(self.authorizer).await?;
-        let quota_bytes = self.log.limits().quota_bytes;
+        let quota_bytes = self.database.policy().quota_bytes;
         let is_nearly_full = |quota| self.database.size().in_use_bytes as f64 > quota as f64 * NEARLY_FULL;
         let needs_prefix = wants_largest_prefix && quota_bytes.is_some_and(is_nearly_full);
         self.encode(&REPORTING, move |sharing| {
@@ -124,7 +124,7 @@ impl Clients<'_> {
         let is_caller_root = sees_all && user.is_some();
         let certificate = || context.credentials.as_ref()?.common_name().map(str::to_owned);
         let caller = user.map(|user| user.name).or_else(certificate).unwrap_or_default();
-        let quota_bytes = self.log.limits().quota_bytes.filter(|_| sees_all);
+        let quota_bytes = if sees_all { self.database.policy().quota_bytes } else { None };
         self.encode(&LISTING, move |sharing| {
             if is_linearizable {
                 sharing.refresh();

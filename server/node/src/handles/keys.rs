@@ -128,11 +128,12 @@ impl Keys<'_> {
         deferred: Option<Box<Deferred>>,
         span: &mut Traced,
     ) -> Result<Encoded, Error> {
-        let counted = self.reads.metrics().prefixes.get().map(|prefixes| (prefixes, request.clone()));
+        let prefixes = &self.reads.metrics().prefixes;
+        let counted = (!prefixes.is_empty()).then(|| request.clone());
         let applied =
             write(self.writes, context, quota::of_txn(&request), span, entry!(txn: request)).await?;
         let response = response!(self.writes, Txn, applied)?;
-        if let Some((prefixes, request)) = counted {
+        if let Some(request) = counted {
             for_each_executed_range(&request, &response, &mut |range| prefixes.read(&range.key));
         }
         match deferred {

@@ -81,7 +81,7 @@ impl Maintenance<'_> {
             errors: no_leader.into_iter().chain(self.alarms().iter().map(alarm_text)).collect(),
             is_learner: self.cluster.is_learner(),
             storage_version: self.storage_version()?.unwrap_or_default(),
-            db_size_quota: self.log.limits().quota_bytes.map_or(NO_QUOTA, |quota| quota as i64),
+            db_size_quota: self.database.policy().quota_bytes.map_or(NO_QUOTA, |quota| quota as i64),
             downgrade_info: Some(DowngradeInfo { enabled, target_version }),
         })
     }

@@ -269,9 +269,7 @@ impl Query<'_> {
 
 fn count_range(metrics: &Metrics, range: &RangeRequest) {
     metrics.mvcc.ranges.inc();
-    if let Some(prefixes) = metrics.prefixes.get() {
-        prefixes.read(&range.key);
-    }
+    metrics.prefixes.read(&range.key);
 }
 
 /// Counts the ranges that a read-only transaction has served.

@@ -10,6 +10,7 @@ use crate::{
     },
     extra::Extra,
     integrity::{check_joined, check_restored_peers, check_start, restore_bump_marker},
+    space::quota,
     startup::{Components, Started},
     tasks::{blocking, job, monitor},
     workers::{Watching, checkpoint_leases, finish_downgrade_snapshot},
@@ -82,6 +83,15 @@ impl RunningNode {
     /// The member, as its extras see it.
     pub fn host(&self) -> Host {
         Host { node: self.node() }
+    }
+
+    /// Applies the settings of `config` that a running node can change.
+    pub fn reload(&self, config: &Config) {
+        let Components { database, metrics, .. } = &*self.member;
+        metrics.prefixes.set(&config.observe.metrics_prefixes);
+        database.set_policy(config);
+        quota::warn_if_beyond_disk(database);
+        quota::warn_if_exceeded(database);
     }
 
     /// The member's extras.

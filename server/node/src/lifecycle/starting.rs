@@ -47,7 +47,7 @@ impl PreparedNode {
         let tls = Secure::load(&config)?;
         let client = PeerClient::new(tls.dialer.clone());
         let metrics = Metrics::new(config.observe.metrics);
-        metrics.by_prefix(&config.observe.metrics_prefixes);
+        metrics.prefixes.set(&config.observe.metrics_prefixes);
         count_reloads(&metrics);
         count_refusals(&metrics);
         let joining = if finds_cluster { join::prepare(&config, &client).await? } else { None };

@@ -220,8 +220,6 @@ pub struct RequestLimits {
     pub request_timeout: Duration,
     /// Whether membership changes that could lose the quorum are rejected.
     pub(crate) strict_reconfig_check: bool,
-    /// The storage quota in bytes; `None` for no limit.
-    pub quota_bytes: Option<u64>,
     /// The interval of watch progress notifications, in milliseconds.
     pub watch_progress_interval_ms: u64,
     /// Entries that take longer to apply, and reads that take longer, are logged.
@@ -251,7 +249,6 @@ impl RequestLimits {
             max_txn_ops: config.limits.max_txn_ops,
             request_timeout: config.raft.request_timeout(),
             strict_reconfig_check: config.cluster.strict_reconfig_check && rules.has_quorum,
-            quota_bytes: config.storage.quota_bytes,
             watch_progress_interval_ms: config.limits.watch_progress_interval.as_millis() as u64,
             warn_apply: config.limits.warning_apply,
             warn_request: config.limits.warning_unary_request,

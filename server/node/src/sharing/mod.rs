@@ -21,7 +21,7 @@ use oxetcd_api::{
     internal::limits::LIMITS_PREFIX,
 };
 use oxetcd_auth::Caller;
-use oxetcd_config::Config;
+use oxetcd_config::{Config, LimitsConfig};
 use oxetcd_machine::{AuthChange, Effects};
 use oxetcd_metrics::Metrics;
 use oxetcd_mvcc::Store;
@@ -51,7 +51,7 @@ pub(crate) struct Sharing {
     metrics: Arc<Metrics>,
     clock: Clock,
     member_name: String,
-    settings: BTreeMap<String, String>,
+    request_limits: LimitsConfig,
     ledger: Mutex<Ledger>,
     has_limits: AtomicBool,
     /// Whether the keys of the limits, or the suspended users, may have changed since they were read.
@@ -91,7 +91,7 @@ impl Sharing {
             metrics,
             clock,
             member_name: config.member.name.clone(),
-            settings: monitor::shared_settings(config),
+            request_limits: config.limits.clone(),
             ledger: Mutex::default(),
             has_limits: AtomicBool::new(false),
             are_limits_stale: AtomicBool::new(true),

@@ -4,7 +4,7 @@
 use super::{Sharing, usage::shown_key};
 use crate::tasks;
 use oxetcd_api::{LeaseId, etcdserverpb::RangeRequest, internal::limits::LIMITS_PREFIX};
-use oxetcd_config::{AutoCompaction, Config};
+use oxetcd_config::{AutoCompaction, LimitsConfig};
 use oxetcd_machine::Machine;
 use oxetcd_sharing::{
     Kind, LargestPrefix, Limit, Malformed, OVERHEAD_BYTES, SUSPENDED_ROLE, Size, report::NO_COMPACTION,
@@ -32,16 +32,19 @@ const WATCHER_CHECK_MS: u64 = 4000;
 const LOGGED_WATCHERS: usize = 10;
 
 /// The settings that make members treat the same request differently, if they differ.
-pub(super) fn shared_settings(config: &Config) -> BTreeMap<String, String> {
-    let retention = match config.storage.auto_compaction {
+pub(super) fn shared_settings(
+    limits: &LimitsConfig,
+    auto_compaction: AutoCompaction,
+) -> BTreeMap<String, String> {
+    let retention = match auto_compaction {
         AutoCompaction::Off => NO_COMPACTION.1.to_owned(),
         AutoCompaction::Periodic(period) => format!("{}s", period.as_secs_f64()),
         AutoCompaction::Revision(count) => format!("{count} revisions"),
     };
     BTreeMap::from([
         (NO_COMPACTION.0.to_owned(), retention),
-        ("max-request-bytes".to_owned(), config.limits.max_request_bytes.to_string()),
-        ("max-txn-ops".to_owned(), config.limits.max_txn_ops.to_string()),
+        ("max-request-bytes".to_owned(), limits.max_request_bytes.to_string()),
+        ("max-txn-ops".to_owned(), limits.max_txn_ops.to_string()),
     ])
 }
 

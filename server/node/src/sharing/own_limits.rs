@@ -1,6 +1,6 @@
 //! Tells a user which limits apply to it.
 
-use super::Sharing;
+use super::{Sharing, monitor::shared_settings};
 use oxetcd_api::{KeyRange, authpb::permission::Type};
 use oxetcd_auth::AuthStore;
 use oxetcd_sharing::{
@@ -18,7 +18,7 @@ impl Sharing {
             uptime_ms: now_ms,
             limits,
             malformed: self.malformed.lock().clone(),
-            settings: self.settings.clone(),
+            settings: shared_settings(&self.request_limits, self.database.policy().auto_compaction),
             ..Report::default()
         }
     }

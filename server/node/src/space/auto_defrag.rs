@@ -25,7 +25,6 @@ const BACKOFF_MAX: Duration = Duration::from_secs(3600);
 
 /// Decides when a defragmentation is due, and how long to pause after one.
 struct Policy {
-    config: AutoDefragConfig,
     engine: &'static str,
     /// The size just after the last automatic defragmentation of this process.
     defragmented: Option<Size>,
@@ -34,8 +33,8 @@ struct Policy {
 }
 
 impl Policy {
-    fn new(config: AutoDefragConfig, engine: &'static str) -> Self {
-        Policy { config, engine, defragmented: None, backoff: BACKOFF_MIN }
+    fn new(engine: &'static str) -> Self {
+        Policy { engine, defragmented: None, backoff: BACKOFF_MIN }
     }
 
     /// Estimates the bytes that a defragmentation would free. What the last one left unused is the engine's
@@ -53,9 +52,10 @@ impl Policy {
         unused_bytes(size).saturating_sub(overhead_bytes)
     }
 
-    fn is_due(&self, size: Size) -> bool {
+    fn is_due(&self, thresholds: Option<AutoDefragConfig>, size: Size) -> bool {
+        let Some(AutoDefragConfig { free_bytes, free_percent, .. }) = thresholds else { return false };
         let bytes = self.reclaimable_bytes(size);
-        bytes >= self.config.free_bytes.max(1) && bytes * 100 >= size.total_bytes * self.config.free_percent
+        bytes >= free_bytes.max(1) && bytes * 100 >= size.total_bytes * free_percent
     }
 
     /// Records a success, and returns the pause. `size` is that of the result, unless a compaction has freed
@@ -79,11 +79,11 @@ fn unused_bytes(size: Size) -> u64 {
 }
 
 /// Defragments whenever that is due. Returns only when the member stops.
-pub(crate) async fn monitor(database: &Arc<Database>, cluster: &ClusterView, config: AutoDefragConfig) {
-    let mut policy = Policy::new(config, database.machine().buffer().engine().name());
+pub(crate) async fn monitor(database: &Arc<Database>, cluster: &ClusterView) {
+    let mut policy = Policy::new(database.machine().buffer().engine().name());
     loop {
         sleep(CHECK_INTERVAL).await;
-        if !policy.is_due(database.size()) {
+        if !policy.is_due(database.policy().auto_defrag, database.size()) {
             continue;
         }
         // A compaction that is still running frees more.
@@ -94,7 +94,7 @@ pub(crate) async fn monitor(database: &Arc<Database>, cluster: &ClusterView, con
         let member_ids: Vec<MemberId> = cluster.members().iter().map(|member| member.id).collect();
         sleep(stagger_delay(cluster.member_id(), &member_ids, database.size().in_use_bytes)).await;
         // Writes may have reused the space meanwhile, or an operator may have begun a defragmentation.
-        if !policy.is_due(database.size()) || database.is_defragmenting() {
+        if !policy.is_due(database.policy().auto_defrag, database.size()) || database.is_defragmenting() {
             continue;
         }
         let owned = database.clone();
@@ -138,10 +138,10 @@ mod tests {
     const MIB: u64 = 1 << 20;
 
     /// Defragments at 40% and 100 MiB.
-    fn policy(engine: &'static str) -> Policy {
-        let config =
-            oxetcd_config::Config::parse_flags(["--auto-defrag-free-percent=40"]).expect("valid flags");
-        Policy::new(config.auto_defrag.expect("enabled"), engine)
+    fn thresholds() -> Option<AutoDefragConfig> {
+        oxetcd_config::Config::parse_flags(["--auto-defrag-free-percent=40"])
+            .expect("valid flags")
+            .auto_defrag
     }
 
     fn size(total_bytes: u64, in_use_bytes: u64) -> Size {
@@ -150,30 +150,30 @@ mod tests {
 
     #[test]
     fn both_thresholds_must_be_reached() {
-        let policy = policy("bolt");
-        assert!(policy.is_due(size(1000 * MIB, 600 * MIB)));
-        assert!(!policy.is_due(size(1000 * MIB, 600 * MIB + 1)));
-        assert!(policy.is_due(size(101 * MIB, MIB)));
-        assert!(!policy.is_due(size(101 * MIB, MIB + 1)));
+        let policy = Policy::new("bolt");
+        assert!(policy.is_due(thresholds(), size(1000 * MIB, 600 * MIB)));
+        assert!(!policy.is_due(thresholds(), size(1000 * MIB, 600 * MIB + 1)));
+        assert!(policy.is_due(thresholds(), size(101 * MIB, MIB)));
+        assert!(!policy.is_due(thresholds(), size(101 * MIB, MIB + 1)));
     }
 
     #[test]
     fn the_overhead_of_an_engine_is_not_reclaimable() {
-        let mut policy = policy("bolt");
+        let mut policy = Policy::new("bolt");
         let fresh = size(900 * MIB, 300 * MIB);
-        assert!(policy.is_due(fresh));
+        assert!(policy.is_due(thresholds(), fresh));
         policy.succeeded(Some(fresh));
-        assert!(!policy.is_due(fresh));
-        assert!(policy.is_due(size(900 * MIB, 100 * MIB)));
+        assert!(!policy.is_due(thresholds(), fresh));
+        assert!(policy.is_due(thresholds(), size(900 * MIB, 100 * MIB)));
         policy.succeeded(None);
-        assert!(policy.is_due(fresh), "a compaction has run during the copy");
+        assert!(policy.is_due(thresholds(), fresh), "a compaction has run during the copy");
     }
 
     #[test]
     fn a_restart_does_not_make_the_overhead_of_sled_reclaimable() {
-        let restarted = policy("sled");
-        assert!(!restarted.is_due(size(900 * MIB, 300 * MIB)));
-        assert!(restarted.is_due(size(900 * MIB, 100 * MIB)));
+        let restarted = Policy::new("sled");
+        assert!(!restarted.is_due(thresholds(), size(900 * MIB, 300 * MIB)));
+        assert!(restarted.is_due(thresholds(), size(900 * MIB, 100 * MIB)));
     }
 
     #[test]
@@ -186,7 +186,7 @@ mod tests {
 
     #[test]
     fn the_pause_doubles_with_each_failure_until_a_success() {
-        let mut policy = policy("bolt");
+        let mut policy = Policy::new("bolt");
         let minutes = [(); 8].map(|()| policy.failed().as_secs() / 60);
         assert_eq!(minutes, [1, 2, 4, 8, 16, 32, 60, 60]);
         policy.succeeded(None);

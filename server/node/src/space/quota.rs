@@ -49,7 +49,7 @@ pub(crate) async fn check(
     metrics: &Metrics,
     cost_bytes: u64,
 ) -> Result<(), Error> {
-    let Some(quota) = log.limits().quota_bytes else { return Ok(()) };
+    let Some(quota) = database.policy().quota_bytes else { return Ok(()) };
     if cost_bytes == 0 || database.size().in_use_bytes + cost_bytes < quota {
         return Ok(());
     }
@@ -63,7 +63,8 @@ pub(crate) async fn check(
 
 /// Warns if the disk would be full before the quota is. NOSPACE only refuses puts, while a full disk stops
 /// the member.
-pub(crate) fn warn_if_beyond_disk(database: &Database, quota_bytes: u64) {
+pub(crate) fn warn_if_beyond_disk(database: &Database) {
+    let Some(quota_bytes) = database.policy().quota_bytes else { return };
     let engine = database.machine().buffer().engine().name();
     // On `memory`, it is the write-ahead log that fills the disk, whatever the quota.
     let Some(free_bytes) = database.free_disk_bytes().filter(|_| engine != "memory") else { return };
@@ -80,9 +81,24 @@ pub(crate) fn warn_if_beyond_disk(database: &Database, quota_bytes: u64) {
     }
 }
 
+/// Warns if the data already fill the quota, as they may after it was lowered.
+pub(crate) fn warn_if_exceeded(database: &Database) {
+    let in_use_bytes = database.size().in_use_bytes;
+    if is_exceeded(database, in_use_bytes) {
+        tracing::warn!(
+            in_use_bytes,
+            "the database exceeds quota-backend-bytes, so puts will fail with the NOSPACE alarm"
+        );
+    }
+}
+
+fn is_exceeded(database: &Database, in_use_bytes: u64) -> bool {
+    database.policy().quota_bytes.is_some_and(|quota_bytes| in_use_bytes >= quota_bytes)
+}
+
 /// Raises the alarm whenever applied puts leave this member over its quota. Without puts it does not, so that
 /// an alarm that was disarmed stays so, as in etcd.
-pub(crate) async fn monitor(database: &Database, log: &LogClient, quota_bytes: u64) {
+pub(crate) async fn monitor(database: &Database, log: &LogClient) {
     let put_bytes = || database.machine().store().put_bytes();
     // The count at the last two checks: the size shows a put only after the next commit.
     let mut earlier = [put_bytes(); 2];
@@ -93,7 +109,7 @@ pub(crate) async fn monitor(database: &Database, log: &LogClient, quota_bytes: u
         earlier = [earlier[1], now];
         if database.machine().alarms().no_space() {
             earlier = [now; 2];
-        } else if has_grown && stays_full(database, log, quota_bytes).await {
+        } else if has_grown && stays_full(database, log).await {
             raise(log).await;
         }
     }
@@ -101,8 +117,8 @@ pub(crate) async fn monitor(database: &Database, log: &LogClient, quota_bytes: u
 
 /// Whether this member is over its quota even when it has caught up and finished its compactions.
 /// Its size until then says nothing: it replays puts faster than it compacts them.
-async fn stays_full(database: &Database, log: &LogClient, quota_bytes: u64) -> bool {
-    if database.size().in_use_bytes < quota_bytes {
+async fn stays_full(database: &Database, log: &LogClient) -> bool {
+    if !is_exceeded(database, database.size().in_use_bytes) {
         return false;
     }
     let compacted = || database.machine().store().compacted();
@@ -116,9 +132,10 @@ async fn stays_full(database: &Database, log: &LogClient, quota_bytes: u64) -> b
             return false;
         }
         let bytes = database.size().in_use_bytes;
+        let is_full = is_exceeded(database, bytes);
         // A compaction that has arrived meanwhile gets its turn, as long as compactions gain on the puts.
-        if bytes < quota_bytes || compacted() == revision || bytes >= previous_bytes {
-            return bytes >= quota_bytes && !database.machine().alarms().no_space();
+        if !is_full || compacted() == revision || bytes >= previous_bytes {
+            return is_full && !database.machine().alarms().no_space();
         }
         previous_bytes = bytes;
     }

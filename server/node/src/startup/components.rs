@@ -81,7 +81,7 @@ impl Components {
             member_id,
             parts.raft.snap_dir,
             machine,
-            config.storage.quota_bytes,
+            config,
             shutdown.clone(),
             metrics.clone(),
         ));
@@ -221,7 +221,6 @@ fn set_constant_metrics(metrics: &Metrics, config: &Config, member_id: MemberId,
     let server = &metrics.server;
     server.identify(member_id.get(), oxetcd_config::VERSION);
     metrics.queues.identify_engine(engine);
-    server.quota_bytes.set(config.storage.quota_bytes.map_or(-1, |bytes| bytes as i64));
     for (gate, on) in config.features.list() {
         server.set_feature(gate.name, gate.stage.name(), on);
     }

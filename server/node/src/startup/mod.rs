@@ -191,7 +191,7 @@ fn start<L: FnOnce() + Send + 'static>(
         let _closing = closing;
         run_log();
     })?;
-    spawn_tasks(config, &member, clock);
+    spawn_tasks(&member, clock);
     spawn_monitors(config, &member);
     Ok(Started { member, extras, threads: vec![log, apply, commit, compact], watching })
 }
@@ -206,7 +206,7 @@ fn history(database: &Arc<Database>) -> StoreHistory {
 }
 
 /// Spawns the background tasks whose panic stops the member.
-fn spawn_tasks(config: &Config, member: &Components, clock: Clock) {
+fn spawn_tasks(member: &Components, clock: Clock) {
     let Components { database, log, cluster, tasks, metrics, .. } = member;
     let leases = LeaseLoop { leases: member.leases.clone(), log: log.clone(), metrics: metrics.clone() };
     tasks.essential("lease-expiry", leases.run());
@@ -216,9 +216,7 @@ fn spawn_tasks(config: &Config, member: &Components, clock: Clock) {
     let admission = member.admission.clone();
     let hub = member.hub.clone();
     tasks.essential("memory-admission", async move { admission.close_stalled(hub).await });
-    if let Some(compact) = AutoCompact::new(database.clone(), log.clone(), config.storage.auto_compaction) {
-        tasks.essential("auto-compaction", compact.run());
-    }
+    tasks.essential("auto-compaction", AutoCompact::follow_policy(database.clone(), log.clone()));
 }
 
 fn spawn_monitors(config: &Config, member: &Components) {
@@ -248,23 +246,12 @@ fn spawn_monitors(config: &Config, member: &Components) {
         [integrity],
         check_periodically(&integrity, interval, compacted_interval)
     );
-    if let Some(thresholds) = config.auto_defrag
-        && database.has_own_records()
-    {
-        monitor!(
-            tasks,
-            "auto-defrag",
-            [database, cluster],
-            auto_defrag::monitor(&database, &cluster, thresholds)
-        );
+    if database.has_own_records() {
+        monitor!(tasks, "auto-defrag", [database, cluster], auto_defrag::monitor(&database, &cluster));
     }
-    if let Some(quota_bytes) = config.storage.quota_bytes {
-        quota::warn_if_beyond_disk(database, quota_bytes);
-        monitor!(tasks, "quota", [database, log], quota::monitor(&database, &log, quota_bytes));
-        if config.storage.auto_disarm_nospace {
-            monitor!(tasks, "auto-disarm", [database, log], AutoDisarm { database, log, quota_bytes }.run());
-        }
-    }
+    quota::warn_if_beyond_disk(database);
+    monitor!(tasks, "quota", [database, log], quota::monitor(&database, &log));
+    monitor!(tasks, "auto-disarm", [database, log], AutoDisarm { database, log }.run());
 }
 
 /// Spawns the monitors of a member that writes its own copy of the log, and whose disk can therefore be slow

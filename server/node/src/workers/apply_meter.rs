@@ -66,8 +66,8 @@ impl<'a> ApplyMeter<'a> {
             }
         };
         self.metrics.server.applied(op(effects.kind), success, took);
-        if let (Some(prefixes), Some(batch)) = (self.metrics.prefixes.get(), &effects.events) {
-            prefixes.changed(&batch.events);
+        if let Some(batch) = &effects.events {
+            self.metrics.prefixes.changed(&batch.events);
         }
         if took > self.warn_after {
             self.metrics.server.slow_applies.inc();

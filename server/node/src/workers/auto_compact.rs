@@ -2,6 +2,7 @@
 
 use super::CompactionSchedule;
 use crate::{Error, database::Database, log_client::LogClient};
+use futures::FutureExt;
 use oxetcd_api::etcdserverpb::{CompactionRequest, InternalRaftRequest};
 use oxetcd_config::AutoCompaction;
 use std::{sync::Arc, time::Instant};
@@ -15,8 +16,24 @@ pub(crate) struct AutoCompact {
 }
 
 impl AutoCompact {
+    /// Compacts as the database's policy says. Never returns.
+    ///
+    /// A change of the mode or the retention starts a new schedule, as a restart does. Other reloads must not,
+    /// because each would postpone the next compaction by a whole period.
+    pub(crate) async fn follow_policy(database: Arc<Database>, log: Arc<LogClient>) {
+        let mut policies = database.policies();
+        loop {
+            let current = database.policy().auto_compaction;
+            let changed = policies.wait_for(|policy| policy.auto_compaction != current).map(drop);
+            match AutoCompact::new(database.clone(), log.clone(), current) {
+                Some(compact) => tokio::select! { () = changed => {}, () = compact.run() => {} },
+                None => changed.await,
+            }
+        }
+    }
+
     /// The task for `policy`; `None` if auto-compaction is off.
-    pub(crate) fn new(database: Arc<Database>, log: Arc<LogClient>, policy: AutoCompaction) -> Option<Self> {
+    fn new(database: Arc<Database>, log: Arc<LogClient>, policy: AutoCompaction) -> Option<Self> {
         let began = Instant::now();
         let schedule =
             CompactionSchedule::new(policy, began.elapsed(), database.machine().store().revision())?;
@@ -24,7 +41,7 @@ impl AutoCompact {
     }
 
     /// Never returns.
-    pub(crate) async fn run(mut self) {
+    async fn run(mut self) {
         loop {
             tokio::time::sleep(self.schedule.interval()).await;
             // This may be out of date. A deposed leader's proposal is harmless, because its target is old

@@ -19,7 +19,6 @@ const INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) struct AutoDisarm {
     pub(crate) database: Arc<Database>,
     pub(crate) log: Arc<LogClient>,
-    pub(crate) quota_bytes: u64,
 }
 
 impl AutoDisarm {
@@ -43,7 +42,8 @@ impl AutoDisarm {
 
     /// The alarms that this member may disarm now.
     fn due(&self) -> Vec<AlarmMember> {
-        if !self.database.machine().alarms().no_space() {
+        let policy = self.database.policy();
+        if !policy.auto_disarm || !self.database.machine().alarms().no_space() {
             return Vec::new();
         }
         let in_use_bytes = self.database.size().in_use_bytes;
@@ -54,7 +54,7 @@ impl AutoDisarm {
         alarms.retain(|alarm| {
             let is_gone = || machine.members().get(MemberId::new(alarm.member_id)).is_none();
             if alarm.member_id == me.get() {
-                has_room(in_use_bytes, self.quota_bytes)
+                policy.quota_bytes.is_none_or(|quota_bytes| has_room(in_use_bytes, quota_bytes))
             } else {
                 leader == Some(me) && is_gone()
             }

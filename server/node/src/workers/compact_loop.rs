@@ -55,7 +55,6 @@ struct Worker {
     shutdown: Shutdown,
     metrics: Arc<Metrics>,
     max_request_bytes: usize,
-    quota_bytes: Option<u64>,
     caching: Option<IndexCaching>,
     batch_limit: usize,
     pause: Duration,
@@ -84,7 +83,6 @@ impl CompactLoop {
             shutdown: tasks.shutdown().clone(),
             metrics,
             max_request_bytes: config.limits.max_request_bytes,
-            quota_bytes: config.storage.quota_bytes,
             caching: index_cache.map_or(Ok(None), |cache| IndexCaching::start(database, tasks, cache))?,
             batch_limit: config.storage.compaction_batch_limit,
             pause: config.storage.compaction_sleep_interval,
@@ -244,7 +242,7 @@ impl Worker {
         if is_local
             && job.removed() > 0
             && (was_full || machine.alarms().no_space())
-            && let Some(quota_bytes) = self.quota_bytes
+            && let Some(quota_bytes) = self.database.policy().quota_bytes
         {
             quota::defragment_if_still_full(&self.database, quota_bytes);
         }

@@ -69,9 +69,7 @@ fn look_at_member(metrics: &Metrics, database: &Database, log: &LogClient) {
     mvcc.current_revision.set(store.revision());
     mvcc.compact_revision.set(store.compacted());
     mvcc.keys.set(store.live_keys());
-    if let Some(prefixes) = metrics.prefixes.get() {
-        prefixes.count_keys(|prefix| count(store, prefix));
-    }
+    metrics.prefixes.count_keys(|prefix| count(store, prefix));
 }
 
 /// The number of live keys with `prefix`.

@@ -19,14 +19,16 @@ pub(crate) use queue::{Outcome, Record};
 
 use line::Lines;
 use oxetcd_logging::LogFile;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 use prometheus::IntCounter;
 use queue::{Queue, Records};
 use std::{
+    os::unix::fs::FileTypeExt,
     panic::{AssertUnwindSafe, catch_unwind},
     path::{Path, PathBuf},
     sync::{
         Arc,
+        atomic::{AtomicBool, Ordering},
         mpsc::{self, RecvTimeoutError},
     },
     time::{Duration, Instant},
@@ -52,8 +54,57 @@ pub struct AuditError {
     pub source: std::io::Error,
 }
 
-/// The audit log. Dropping it flushes the queued records, unless the file blocks for five seconds.
+/// A member's audit log. It outlasts a change of its file, so that open streams write to the new file.
 pub struct Audit {
+    writer: RwLock<Option<Writer>>,
+    /// Whether there is a writer. It spares every call the lock while the log is disabled.
+    is_enabled: AtomicBool,
+    dropped: IntCounter,
+}
+
+impl Audit {
+    /// A disabled log. `dropped` counts lost records.
+    pub fn new(dropped: IntCounter) -> Arc<Audit> {
+        Arc::new(Audit { writer: RwLock::default(), is_enabled: AtomicBool::default(), dropped })
+    }
+
+    /// Appends to the file at `path` from now on, or disables the log. Blocks while the previous file gets its
+    /// last records.
+    ///
+    /// # Errors
+    /// When the file cannot be opened, or the thread cannot be started. The previous file then stays in use.
+    pub fn open(&self, path: Option<&Path>) -> Result<(), AuditError> {
+        // A pipe is not rotated, and a second writer could cut into the lines of the first.
+        if let Some(writer) = &*self.writer.read()
+            && path == Some(&writer.path)
+            && writer.path.metadata().is_ok_and(|file| file.file_type().is_fifo())
+        {
+            return Ok(());
+        }
+        let writer = path.map(|path| Writer::append_to(path, self.dropped.clone())).transpose()?;
+        let previous = std::mem::replace(&mut *self.writer.write(), writer);
+        self.is_enabled.store(path.is_some(), Ordering::Relaxed);
+        drop(previous);
+        Ok(())
+    }
+
+    /// Whether a call that begins now is to be recorded.
+    pub fn is_enabled(&self) -> bool {
+        self.is_enabled.load(Ordering::Relaxed)
+    }
+
+    /// Queues a finished call, with its encoded request as far as it was kept. Never waits for the file.
+    pub(crate) fn record(&self, record: Record, request: &[u8]) {
+        if let Some(writer) = &*self.writer.read() {
+            writer.record(record, request);
+        }
+    }
+}
+
+/// The queue and the thread of one file. Dropping it flushes the queued records, unless the file blocks for five
+/// seconds.
+struct Writer {
+    path: PathBuf,
     queue: Arc<Queue>,
     dropped: IntCounter,
     last_overflow: Mutex<Option<Instant>>,
@@ -62,12 +113,8 @@ pub struct Audit {
     flush_timeout: Duration,
 }
 
-impl Audit {
-    /// Starts appending to the file at `path`. `dropped` counts lost records.
-    ///
-    /// # Errors
-    /// When the file cannot be opened, or the thread cannot be started.
-    pub fn append_to(path: &Path, dropped: IntCounter) -> Result<Arc<Audit>, AuditError> {
+impl Writer {
+    fn append_to(path: &Path, dropped: IntCounter) -> Result<Writer, AuditError> {
         let failed = |source| AuditError { path: path.to_owned(), source };
         let file = LogFile::try_open(path, MODE).map_err(failed)?;
         if file.is_none() {
@@ -85,11 +132,17 @@ impl Audit {
         std::thread::Builder::new().name("audit".into()).spawn(writer).map_err(failed)?;
         let last_overflow = Mutex::new(None);
         let ended = Mutex::new(ended);
-        Ok(Arc::new(Audit { queue, dropped, last_overflow, ended, flush_timeout: FLUSH_TIMEOUT }))
+        Ok(Writer {
+            path: path.to_owned(),
+            queue,
+            dropped,
+            last_overflow,
+            ended,
+            flush_timeout: FLUSH_TIMEOUT,
+        })
     }
 
-    /// Queues a finished call, with its encoded request as far as it was kept. Never waits.
-    pub(crate) fn record(&self, record: Record, request: &[u8]) {
+    fn record(&self, record: Record, request: &[u8]) {
         if !self.queue.push(record, request) {
             self.dropped.inc();
             let previous = self.last_overflow.lock().replace(Instant::now());
@@ -100,11 +153,11 @@ impl Audit {
     }
 }
 
-impl Drop for Audit {
+impl Drop for Writer {
     fn drop(&mut self) {
         self.queue.close();
         if self.ended.get_mut().recv_timeout(self.flush_timeout) == Err(RecvTimeoutError::Timeout) {
-            tracing::warn!("the audit log is blocked; stopping without its last records");
+            tracing::warn!("the audit log is blocked; closing it without its last records");
         }
     }
 }
@@ -187,9 +240,8 @@ mod tests {
         }
     }
 
-    fn open(path: &Path, dropped: &IntCounter, flush_timeout: Duration) -> Audit {
-        let audit = Audit::append_to(path, dropped.clone()).expect("it can be opened");
-        let mut audit = Arc::into_inner(audit).expect("the only handle");
+    fn open(path: &Path, dropped: &IntCounter, flush_timeout: Duration) -> Writer {
+        let mut audit = Writer::append_to(path, dropped.clone()).expect("it can be opened");
         audit.flush_timeout = flush_timeout;
         audit
     }
@@ -235,7 +287,7 @@ mod tests {
         let mode = std::fs::metadata(&path).expect("the file").permissions().mode();
         assert_eq!(mode & 0o777, 0o600, "keys and users are nothing for everybody's eyes");
         assert!(
-            Audit::append_to(dir.path(), dropped)
+            Writer::append_to(dir.path(), dropped)
                 .is_err_and(|error| error.to_string().contains("--audit-log"))
         );
     }

@@ -34,6 +34,7 @@ pub(super) enum Event {
     RolledBack,
     TenantFillsItsLimit,
     QuotaFilled,
+    Reloaded,
     ArchiveOutage,
     BackedUp,
     Restored,
@@ -46,7 +47,7 @@ impl Event {
     pub(super) fn all_of(features: &Features) -> Vec<Event> {
         use Feature::*;
         // Each row has an event, the features that it needs, and those that rule it out.
-        let table: [(Event, &[Feature], &[Feature]); 33] = [
+        let table: [(Event, &[Feature], &[Feature]); 34] = [
             (Event::Outage(Trouble::Dead), &[Faults], &[]),
             (Event::Outage(Trouble::Paused), &[Faults], &[]),
             // On PostgreSQL, the links that matter lead to the database; `postgres::chaos` cuts those.
@@ -76,6 +77,7 @@ impl Event {
             (Event::RolledBack, &[Rollbacks], &[]),
             (Event::TenantFillsItsLimit, &[Quota, Tenants], &[]),
             (Event::QuotaFilled, &[Quota], &[]),
+            (Event::Reloaded, &[Quota], &[]),
             (Event::ArchiveOutage, &[Archive], &[]),
             (Event::BackedUp, &[Restores], &[]),
             // The second restore must not repeat the revisions that followed the first.
@@ -120,6 +122,7 @@ impl Life {
             Event::RolledBack => self.roll_back().await,
             Event::TenantFillsItsLimit => self.fill_limit().await,
             Event::QuotaFilled => self.fill_quota().await,
+            Event::Reloaded => self.reload_quota().await,
             Event::ArchiveOutage => self.interrupt_archive().await,
             Event::BackedUp => self.back_up().await,
             Event::Restored => self.restore_any_backup().await,

@@ -26,6 +26,24 @@ impl Life {
         self.has(Feature::Quota).then(|| format!("--quota-backend-bytes={QUOTA_BYTES}"))
     }
 
+    /// A member restarts with a configuration file, and reloads it under load: with a larger quota, with an error,
+    /// and with its usual settings.
+    pub(super) async fn reload_quota(&mut self) {
+        let ours = self.ours();
+        let index = self.rng.choice(ours).expect("a member of ours");
+        let member = self.cluster.member(index);
+        member.terminate().await;
+        member.launch_with_file(&[]);
+        member.ready().await;
+        let larger = format!("--quota-backend-bytes={}", 2 * QUOTA_BYTES);
+        for (changes, factor) in [(&[&larger[..]][..], 2), (&["--log-level=loud"], 2), (&[], 1)] {
+            let member = self.cluster.member(index);
+            member.reload(changes).await;
+            assert_eq!(member.metric("etcd_server_quota_backend_bytes", ""), (factor * QUOTA_BYTES) as f64);
+            self.work(&[]).await;
+        }
+    }
+
     /// Discards the whole history.
     pub(super) async fn compact(&mut self) {
         self.mark().await;

@@ -14,6 +14,7 @@ use crate::{
         old_disks::{AHEAD, assert_refused, rolled_back, term},
     },
 };
+use oxetcd_testkit::Signal;
 use std::{fs, os::unix::fs::symlink};
 
 const RECOVERY: &str = "`etcdutl recover --dry-run`, and start it once with --force-new-cluster";
@@ -148,6 +149,34 @@ async fn damaged_member_with_separate_wal_dir_is_replaced() {
     cluster.kill(victim);
     cluster.launch_stopped();
     assert_eq!(cluster.whole().await, after);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
+async fn a_replaced_member_keeps_its_reloaded_settings_and_survives_sighup() {
+    if !require_ours() {
+        return;
+    }
+    let mut cluster = Cluster::on_autopilot(&[]).await;
+    let [_, victim, other] = by_role(&mut cluster).await;
+    cluster.kill(victim);
+    cluster.member(victim).launch_with_file(&[]);
+    let before = cluster.whole().await;
+    cluster.member(victim).reload(&["--quota-backend-bytes=50000000"]).await;
+    // The relaunch must not depend on the file, and the reload after it must fail.
+    fs::remove_file(cluster.member(victim).config_file()).expect("removed");
+    lose_page(&mut cluster, victim).await;
+
+    // Without a quorum, the relaunch waits.
+    cluster.kill(other);
+    let url = cluster.member(victim).url();
+    let _ = ask::hash_kv(&url, 0).await;
+    cluster.member(victim).waits_because(RECOVERY).await;
+    cluster.member(victim).process().signal(Signal::HUP);
+    cluster.launch_stopped();
+    assert_ne!(cluster.whole().await[&victim], before[&victim]);
+    cluster.member(victim).logs("failed to reload the configuration file", 1).await;
+    assert_eq!(ask::status(&url).await.expect("a status").db_size_quota, 50_000_000);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
