@@ -28,9 +28,13 @@ pub enum Seen {
     TornLog,
     /// Partitions.
     Partition,
+    /// Writes that a learner has acknowledged.
+    LearnerWrite,
+    /// Reads that a learner has answered.
+    LearnerRead,
 }
 
-const NAMES: [&str; 11] = [
+const NAMES: [&str; 13] = [
     "entries applied",
     "writes acknowledged",
     "reads answered",
@@ -42,6 +46,8 @@ const NAMES: [&str; 11] = [
     "failures of disks",
     "torn logs",
     "partitions",
+    "writes through learners",
+    "reads at learners",
 ];
 
 /// The counts.

@@ -70,6 +70,8 @@ pub struct Running {
     pub sync_ms: Option<u64>,
     /// Whether the member has recently given up the leadership because of its disk.
     pub is_demoted: bool,
+    /// `--replica`.
+    pub is_replica: bool,
 }
 
 /// An entry of a member list.

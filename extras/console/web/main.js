@@ -182,12 +182,13 @@ async function checkMember() {
   try {
     const status = await call("maintenance/status");
     const { header, leader, isLearner = false, errors = [] } = status;
+    const isPlainLearner = isLearner && ((await scrape().catch(() => undefined))?.isPlainLearner ?? true);
     memberId = header.member_id;
     // A read that has found no quorum sets `local` too.
     session.interrupted ||= reads.local;
     Object.assign(reads, {
-      local: !leader || isLearner,
-      learner: isLearner,
+      local: !leader || isPlainLearner,
+      learner: isPlainLearner,
       revision: Number(header.revision),
     });
     if (session.interrupted && !reads.local) recover();
@@ -238,7 +239,7 @@ async function checkWhileLoggedOut() {
   const metrics = await scrape().catch(() => undefined);
   if (!metrics || !session.pending) return;
   showRelease(metrics.release);
-  if (metrics.isLearner)
+  if (metrics.isPlainLearner)
     return showState(
       "Logged out",
       "This member is a learner, so you cannot log in. Open the console of a voting member.",
@@ -254,7 +255,7 @@ async function checkWhileLoggedOut() {
 session.changed = changeUser;
 session.logIn = async (reason) => {
   // Nobody can log in at a learner. The refused requests are repeated until that changes.
-  if (!reason && (await scrape().catch(() => undefined))?.isLearner) return pause(PEERS_EVERY_MS);
+  if (!reason && (await scrape().catch(() => undefined))?.isPlainLearner) return pause(PEERS_EVERY_MS);
   await logIn(reason);
   showAccount();
 };

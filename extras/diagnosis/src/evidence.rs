@@ -11,6 +11,9 @@ use oxetcd_tls::{Expiry, Rejection};
 use std::{collections::BTreeSet, io};
 use tokio::time::{Instant, timeout_at};
 
+/// The metric by which a learner declares that it is a replica.
+pub(super) const IS_REPLICA: &str = "oxetcd_is_replica";
+
 /// Why there is no usable response.
 #[derive(Clone, Debug, thiserror::Error)]
 pub(super) enum ReadError {
@@ -109,7 +112,7 @@ impl Sample {
         };
         is_refused
             && !self.has_metric("etcd_server_has_leader", 0.0)
-            && !self.has_metric("etcd_server_is_learner", 1.0)
+            && (!self.has_metric("etcd_server_is_learner", 1.0) || self.has_metric(IS_REPLICA, 1.0))
     }
 
     pub(super) fn cluster_id(&self) -> Option<u64> {
@@ -359,6 +362,16 @@ impl MemberState<'_> {
             matches!(self.either(|status| status.is_learner.into(), "etcd_server_is_learner"), Some([_, 1]))
         };
         self.listed.map_or_else(own, |member| member.is_learner)
+    }
+
+    /// Whether it is known to be a learner that serves all clients.
+    pub(super) fn is_replica(&self) -> bool {
+        self.value(IS_REPLICA) == Some(1.0)
+    }
+
+    /// Whether it is a learner that refuses most calls.
+    pub(super) fn is_plain_learner(&self) -> bool {
+        self.is_learner() && !self.is_replica()
     }
 
     pub(super) fn version(&self) -> Option<String> {

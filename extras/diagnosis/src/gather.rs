@@ -4,7 +4,9 @@
 
 use super::{
     checks::{self, Limits},
-    evidence::{Evidence, Probe, ReadError, Reading, Sample, is_same_address, main_cluster, until},
+    evidence::{
+        Evidence, IS_REPLICA, Probe, ReadError, Reading, Sample, is_same_address, main_cluster, until,
+    },
     hashes::Scans,
     metrics::Metrics,
     report::{Report, shell_word},
@@ -182,6 +184,11 @@ fn add_new(urls: &mut Vec<String>, more: &[String]) {
     }
 }
 
+/// Whether the learner at `url` is a replica, which its status does not show.
+async fn is_replica(client: &Client, url: &str, deadline: Instant) -> bool {
+    read_metrics(client, url, deadline).await.is_ok_and(|metrics| metrics.value(IS_REPLICA) == Some(1.0))
+}
+
 async fn read_metrics(client: &Client, url: &str, deadline: Instant) -> Reading<Metrics> {
     let page = until(deadline, client.http_get(url, "/metrics")).await?;
     let metrics = Metrics::parse(&String::from_utf8_lossy(&page));
@@ -321,7 +328,9 @@ impl Sampler<'_> {
             let status = status.await.map_err(|why| unreachable().unwrap_or(why));
             let list = |linearizable| client.member_list(MemberListRequest { linearizable });
             let members = match &status {
-                Ok(status) if status.is_learner => Err(ReadError::Learner),
+                Ok(status) if status.is_learner && !is_replica(&client, url, deadline).await => {
+                    Err(ReadError::Learner)
+                }
                 Ok(_) => until(deadline, list(false)).await,
                 Err(why) => Err(why.clone()),
             };

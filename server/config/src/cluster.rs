@@ -35,6 +35,8 @@ pub struct ClusterConfig {
     pub raise_version: bool,
     /// Maximum number of learners.
     pub max_learners: usize,
+    /// Whether this member serves all clients while it is a learner.
+    pub is_replica: bool,
     /// Interval between checks of a downgrade in progress.
     pub downgrade_check_time: Duration,
     /// Alternatives to `--initial-cluster`.
@@ -155,6 +157,7 @@ impl ClusterConfig {
             strict_reconfig_check: settings.get(&all::STRICT_RECONFIG_CHECK),
             raise_version: settings.get(&all::RAISE_CLUSTER_VERSION),
             max_learners: usize::try_from(settings.get(&all::MAX_LEARNERS)).unwrap_or(0),
+            is_replica: settings.get(&all::REPLICA),
             downgrade_check_time: settings.get(&all::DOWNGRADE_CHECK_TIME).wait(),
             discovery: Discovery::of(settings),
         }
@@ -181,8 +184,9 @@ impl ClusterConfig {
     /// up to 30 s while a name does not resolve.
     ///
     /// # Errors
-    /// When the member is missing, its URLs do not match, or a URL occurs twice.
+    /// When the member is missing, its URLs do not match, a URL occurs twice, or the member is a replica.
     pub fn members_for_bootstrap(&self, name: &str) -> Result<Members, ClusterError> {
+        self.check_may_vote()?;
         bootstrap_members(&self.initial, name, &self.advertise_peer)
     }
 
@@ -192,7 +196,13 @@ impl ClusterConfig {
     /// # Errors
     /// As [`members_for_bootstrap`](Self::members_for_bootstrap).
     pub fn try_members_for_bootstrap(&self, name: &str) -> Result<Members, ClusterError> {
+        self.check_may_vote()?;
         validate_initial_members(&self.initial, name, &self.advertise_peer)
+    }
+
+    /// Every initial member is a voter, so a replica cannot be one.
+    fn check_may_vote(&self) -> Result<(), ClusterError> {
+        if self.is_replica { Err(ClusterError::ReplicaOnBootstrap) } else { Ok(()) }
     }
 
     /// [`members`](Self::members), validated for the member `name` joining an existing cluster.

@@ -22,6 +22,12 @@ pub enum ClusterError {
     /// A member that joins an existing cluster has a discovery service.
     #[error("discovery URL should not be set when joining existing initial cluster")]
     DiscoveryOnJoin,
+    /// A member that bootstraps a cluster has `--replica`.
+    #[error(
+        "--replica cannot bootstrap a cluster, because initial members vote: add this member with `etcdctl member add \
+         --learner`, and start it with --initial-cluster-state=existing"
+    )]
+    ReplicaOnBootstrap,
     /// The list has peer URLs for this member that it does not advertise.
     #[error(
         "--initial-cluster has {missing} but missing from --initial-advertise-peer-urls={advertised} ({source})"

@@ -16,6 +16,10 @@ pub struct ServerMetrics {
     pub is_leader: IntGauge,
     /// 1 when this member is a learner.
     pub is_learner: IntGauge,
+    /// 1 when this member is a learner with `--replica`.
+    pub is_replica: IntGauge,
+    /// `--max-learners`.
+    pub max_learners: IntGauge,
     /// 1 when the member list and raft's configuration disagree.
     pub membership_mismatch: IntGauge,
     /// 1 while this member sends its clients to others.
@@ -157,6 +161,11 @@ impl ServerMetrics {
             has_leader: to.gauge("etcd_server_has_leader", "1 when there is a leader, else 0."),
             is_leader: to.gauge("etcd_server_is_leader", "1 when this member is the leader, else 0."),
             is_learner: to.gauge("etcd_server_is_learner", "1 when this member is a learner, else 0."),
+            is_replica: to.gauge(
+                "oxetcd_is_replica",
+                "1 when this member is a learner that serves all clients, else 0.",
+            ),
+            max_learners: to.gauge("oxetcd_max_learners", "Maximum number of learners, including replicas."),
             membership_mismatch: to.gauge(
                 "oxetcd_membership_mismatch",
                 "1 when the member list and raft's configuration disagree, else 0.",

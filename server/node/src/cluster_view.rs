@@ -16,7 +16,7 @@ use oxetcd_metrics::Metrics;
 use oxetcd_peer::Peers;
 use std::{
     sync::{
-        Arc,
+        Arc, Once,
         atomic::{AtomicBool, Ordering},
     },
     time::Instant,
@@ -29,6 +29,10 @@ pub(crate) struct ClusterView {
     alone_at: Option<u64>,
     is_learner: AtomicBool,
     is_sole_voter: AtomicBool,
+    /// `--replica`, which has an effect only while this member is a learner.
+    declares_replica: bool,
+    /// Warns once that a voter ignores `--replica`.
+    voter_warning: Once,
     peers: Peers,
     peer_client: PeerClient,
     database: Arc<Database>,
@@ -52,6 +56,8 @@ impl ClusterView {
             alone_at,
             is_learner: AtomicBool::new(false),
             is_sole_voter: AtomicBool::new(false),
+            declares_replica: false,
+            voter_warning: Once::new(),
             peers,
             peer_client,
             database,
@@ -59,6 +65,11 @@ impl ClusterView {
             shutdown,
             metrics,
         }
+    }
+
+    /// Sets whether this member has `--replica`.
+    pub(crate) fn declaring_replica(self, declares_replica: bool) -> Self {
+        ClusterView { declares_replica, ..self }
     }
 
     pub(crate) fn member_id(&self) -> MemberId {
@@ -72,6 +83,16 @@ impl ClusterView {
     /// Whether this member is a learner.
     pub(crate) fn is_learner(&self) -> bool {
         self.is_learner.load(Ordering::Relaxed)
+    }
+
+    /// Whether this member has `--replica`.
+    pub(crate) fn declares_replica(&self) -> bool {
+        self.declares_replica
+    }
+
+    /// Whether this member is a learner and no replica, and so refuses most calls, as in etcd.
+    pub(crate) fn is_plain_learner(&self) -> bool {
+        self.is_learner() && !self.declares_replica
     }
 
     /// Whether the member list has no voter other than this member.
@@ -225,5 +246,16 @@ impl ClusterView {
         self.is_sole_voter.store(is_sole_voter, Ordering::Relaxed);
         self.is_learner.store(learner, Ordering::Relaxed);
         self.metrics.server.is_learner.set(i64::from(learner));
+        self.metrics.server.is_replica.set(i64::from(learner && self.declares_replica));
+        // The quorum already counts on a voter, so it must neither stop nor withhold its vote.
+        let is_voter = members.iter().any(|member| member.id == self.member_id() && !member.is_learner);
+        if is_voter && self.declares_replica {
+            self.voter_warning.call_once(|| {
+                tracing::warn!(
+                    "--replica has no effect, because this member is a voter. Remove the setting, or remove the member and \
+                     add it again as a learner"
+                );
+            });
+        }
     }
 }

@@ -154,6 +154,9 @@ pub enum Error {
     /// The learner has not caught up.
     #[error("etcdserver: can only promote a learner member which is in sync with leader")]
     LearnerNotReady,
+    /// The learner to promote is a replica.
+    #[error("etcdserver: a replica cannot be promoted; restart it without --replica first")]
+    ReplicaNotPromotable,
     /// The cluster has `--max-learners` learners.
     #[error("etcdserver: too many learner members in cluster")]
     TooManyLearners,
@@ -288,6 +291,7 @@ impl Error {
                 ErrorKind::FailedPrecondition
             }
             TooManyLearners
+            | ReplicaNotPromotable
             | CertificateNotForwarded
             | V2(_)
             | V2NotEnabled

@@ -98,6 +98,11 @@ impl Node {
         self.0.cluster.is_learner()
     }
 
+    /// Whether this member is a learner without `--replica`, which refuses most calls.
+    pub fn is_plain_learner(&self) -> bool {
+        self.0.cluster.is_plain_learner()
+    }
+
     /// When this member last saw a leader elected.
     pub fn leader_since(&self) -> Option<Instant> {
         self.0.log.leadership().seen().elected

@@ -78,7 +78,7 @@ async fn check(member: &Node, extras: &Extras, name: &str) -> Result<(), CheckEr
         "data_corruption" => Ok(maintenance.check_files().await?),
         "serializable_read" => Ok(maintenance.check_health(false).await?),
         "linearizable_read" => Ok(maintenance.check_health(true).await?),
-        "non_learner" if member.is_learner() => Err(CheckError::Learner),
+        "non_learner" if member.is_plain_learner() => Err(CheckError::Learner),
         _ => {
             let own = extras.iter().filter_map(|extra| extra.readiness()).find(|(own, _)| *own == name);
             own.map_or(Ok(()), |(_, outcome)| outcome.map_err(CheckError::Extra))

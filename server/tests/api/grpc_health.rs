@@ -17,7 +17,7 @@ struct CheckResponse {
     status: i32,
 }
 
-const SERVING: i32 = 1;
+pub(crate) const SERVING: i32 = 1;
 const SERVICE_UNKNOWN: i32 = 3;
 
 async fn ready(channel: &Channel) -> Grpc<Channel> {
@@ -26,7 +26,7 @@ async fn ready(channel: &Channel) -> Grpc<Channel> {
     grpc
 }
 
-async fn check(channel: &Channel, service: &str) -> Result<i32, Status> {
+pub(crate) async fn check(channel: &Channel, service: &str) -> Result<i32, Status> {
     let path = PathAndQuery::from_static("/grpc.health.v1.Health/Check");
     let request = Request::new(CheckRequest { service: service.to_owned() });
     let answer = ready(channel).await.unary(request, path, ProstCodec::default()).await?;

@@ -4,7 +4,7 @@ mod bad_input;
 mod coordination;
 mod gateway;
 mod gateway_cleanup;
-mod grpc_health;
+pub(crate) mod grpc_health;
 mod http2;
 mod leases;
 mod mutations;

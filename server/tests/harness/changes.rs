@@ -2,7 +2,7 @@
 
 use super::{
     ask::{self, ANSWER_LIMIT, within},
-    cluster::Cluster,
+    cluster::{Cluster, program},
     member::LIMIT,
     network::Index,
     verdict::ask_until,
@@ -39,6 +39,14 @@ impl Cluster {
     /// Adds a learner and waits until it serves.
     pub(crate) async fn add_learner(&mut self, program: &Path) -> Index {
         self.join(program, true).await
+    }
+
+    /// Adds a learner with `--replica`, and waits until it serves.
+    pub(crate) async fn add_replica(&mut self) -> Index {
+        let index = self.register(&program(), true).await;
+        self.member(index).flags.push("--replica".to_owned());
+        self.restart(index).await;
+        index
     }
 
     async fn join(&mut self, program: &Path, is_learner: bool) -> Index {

@@ -10,4 +10,5 @@ mod leader_shutdown;
 mod leadership;
 mod members;
 mod peers;
+mod replicas;
 mod stopping;

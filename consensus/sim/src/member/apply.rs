@@ -162,6 +162,7 @@ impl Process {
         self.reach((index, term), proposal, env)?;
         if let Some(waiting) = waiting {
             env.oracle.write_ends(index, waiting.floor)?;
+            self.count_if_learner(Seen::LearnerWrite, env);
         }
         Ok(())
     }
@@ -183,12 +184,21 @@ impl Process {
         Ok(env.oracle.applies(self.replica.node(), at, self.machine.digest()?, proposal)?)
     }
 
+    /// Counts a call that was served as the server's `--replica` serves it.
+    fn count_if_learner(&self, call: Seen, env: &mut Env<'_>) {
+        let node = self.replica.node();
+        if node.conf_state().learners.contains(&node.id()) {
+            env.oracle.counts.see(call);
+        }
+    }
+
     /// Answers the reads whose index is applied, and lets the oracle check that none is stale.
     pub(super) fn serve_reads(&mut self, env: &mut Env<'_>) -> Check {
         while let Some(at) = self.reads.iter().position(|(_, index)| *index <= self.host.applied) {
             let (id, _) = self.reads.remove(at);
             let Some(waiting) = self.host.waiting.remove(&id) else { continue };
             env.oracle.read_ends(self.replica.node().id(), self.host.applied, waiting.floor)?;
+            self.count_if_learner(Seen::LearnerRead, env);
             self.call(env, |machine, context| machine.read(id, context))?;
         }
         Ok(())

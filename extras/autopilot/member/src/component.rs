@@ -52,10 +52,10 @@ impl Extra for Autopilot {
         Some(("reached_by_peers", self.check_reached()))
     }
 
-    /// A learner would end the watches of clients that list its address, so they must use the voters until the
-    /// leader's autopilot has promoted it.
+    /// A plain learner would end the watches of clients that list its address, so they must use the voters
+    /// until the leader's autopilot has promoted it.
     fn refuses_clients(&self) -> Option<&'static str> {
-        let awaits_promotion = self.host.node().is_learner()
+        let awaits_promotion = self.host.node().is_plain_learner()
             && !is_standby(&self.config.member.name)
             && self.leader_promotes.load(Ordering::Relaxed);
         awaits_promotion

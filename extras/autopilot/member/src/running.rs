@@ -58,6 +58,7 @@ impl Autopilot {
             priority: self.settings.leader_priority,
             sync_ms: fitness.sync_ms,
             is_demoted: fitness.is_demoted,
+            is_replica: self.config.cluster.is_replica,
         }
     }
 

@@ -219,10 +219,16 @@ impl<'a> Planner<'a> {
         self.health.of(member).healthy.has_held_for(Timer::AutopilotStable.cap(STABLE), self.round.now)
     }
 
-    /// Whether autopilot may promote `learner`. A standby, and a learner without autopilot, are left to the
-    /// operator.
+    /// Whether autopilot may promote `learner`. A standby, a replica, and a learner without autopilot are left
+    /// to the operator.
     fn is_promotable(&self, learner: &Listed) -> bool {
-        !is_standby(&learner.name) && self.round.answers_with_autopilot(learner)
+        !self.is_permanent(learner) && self.round.answers_with_autopilot(learner)
+    }
+
+    /// Whether `learner` is meant to stay a learner. A promotion needs an answer of the same round, so a new
+    /// leader cannot promote a replica before it has heard that it is one.
+    fn is_permanent(&self, learner: &Listed) -> bool {
+        is_standby(&learner.name) || self.round.answers_as_replica(learner)
     }
 
     fn expects_promotion(&self, learner: &Listed) -> bool {
@@ -231,7 +237,7 @@ impl<'a> Planner<'a> {
 
     /// Whether `learner` is known to be one that autopilot never promotes.
     fn is_left_to_operator(&self, learner: &Listed) -> bool {
-        is_standby(&learner.name) || self.round.answers_without_autopilot(learner)
+        self.is_permanent(learner) || self.round.answers_without_autopilot(learner)
     }
 
     /// Whether `learner` occupies its place indefinitely, because autopilot never promotes it, or it is gone.

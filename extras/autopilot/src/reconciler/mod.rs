@@ -235,6 +235,12 @@ impl<'a> Round<'a> {
         self.answers_of(member).next().is_some()
     }
 
+    fn answers_as_replica(&self, member: &Listed) -> bool {
+        self.answers_of(member)
+            .filter_map(|answer| answer.report.running.as_ref())
+            .any(|state| state.is_replica)
+    }
+
     fn answers_without_autopilot(&self, member: &Listed) -> bool {
         self.report_at_listed_url(member).is_some_and(|report| !report.has_autopilot())
     }

@@ -36,7 +36,8 @@ function parse(text) {
     archiveAge: total("oxetcd_archive_enabled") ? total("oxetcd_archive_age_seconds") : NaN,
     release: [...sums("oxetcd_build_info", "version").keys()].join(),
     hasLeader: total("etcd_server_has_leader") !== 0,
-    isLearner: total("etcd_server_is_learner") === 1,
+    // A replica is a learner that serves every call.
+    isPlainLearner: total("etcd_server_is_learner") === 1 && total("oxetcd_is_replica") !== 1,
     authRevision: total("etcd_debugging_auth_revision"),
     hasDatastore: sums("oxetcd_engine_info", "engine").has("datastore"),
     latency: sums("etcd_server_request_duration_seconds_bucket", "le"),

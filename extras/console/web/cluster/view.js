@@ -60,7 +60,7 @@ async function overview(defragmenting, reload) {
     badge(alarm.alarm, "bad"),
     nameOf(alarm.memberID),
     mayAdminister() &&
-      !status.isLearner &&
+      !metrics.isPlainLearner &&
       titled(
         button("Disarm", () => disarm(alarm, nameOf(alarm.memberID)).then(reload)),
         `${alarm.alarm} on ${nameOf(alarm.memberID)} (${hexId(alarm.memberID)})`,
@@ -107,7 +107,7 @@ function rowOf(member, { leader, header, isLearner }, peers, progress, reload) {
   // A voter that cannot be reached may be down, or may follow another leader.
   const voter = leader && (own || peers.get(id)) ? "follower" : "voter";
   // A learner does not know which of the others are learners.
-  const role = member.isLearner || (own && isLearner) ? "learner" : isLearner ? "member" : voter;
+  const role = member.isLearner || (own && isLearner) ? "learner" : reads.learner ? "member" : voter;
   return [
     h("b", {}, member.name ?? "not started"),
     member.ID === leader ? badge("leader", "good") : badge(role),

@@ -9,7 +9,7 @@ const SCAN_BYTES = 2 << 20;
 export const reads = {
   /** Whether the member answers from its own data, because it has no leader or is a learner. */
   local: false,
-  /** Whether it is a learner. */
+  /** Whether it is a learner, and not a replica. */
   learner: false,
   /** Whether the page shows such an answer. */
   stale: false,

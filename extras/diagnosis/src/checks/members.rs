@@ -34,6 +34,7 @@ pub(super) fn check(cluster: &Cluster, report: &mut Report) {
             links(cluster, node, report);
         }
     }
+    learner_slots(cluster, report);
     versions(cluster, report);
 }
 
@@ -195,7 +196,7 @@ fn progress(cluster: &Cluster, node: &MemberState, report: &mut Report) {
             .note("no longer serves even serializable reads, so save a snapshot first.");
     } else if applied >= committed {
         learner(cluster, node, report);
-    } else if !(node.is_learner() && (applied > before || is_receiving_snapshot(node))) {
+    } else if !(node.is_plain_learner() && (applied > before || is_receiving_snapshot(node))) {
         let missing = committed - applied;
         let window_s = cluster.evidence.window_s;
         report
@@ -215,16 +216,37 @@ fn is_receiving_snapshot(node: &MemberState) -> bool {
         .any(|name| node.metrics.iter().flatten().any(|metrics| metrics.sum(name, "") > 0.0))
 }
 
+/// Whether the member is a learner, and is not meant to stay one.
+fn awaits_promotion(node: &MemberState) -> bool {
+    node.is_plain_learner() && !is_standby(&node.name())
+}
+
+/// Reports replicas that leave no room for the learner that would replace a failed voter.
+fn learner_slots(cluster: &Cluster, report: &mut Report) {
+    let limits = cluster.nodes.iter().filter_map(|node| node.value("oxetcd_max_learners"));
+    let Some(limit) = limits.min_by(f64::total_cmp) else { return };
+    let permanent: Vec<_> =
+        cluster.nodes.iter().filter(|node| node.is_learner() && !awaits_promotion(node)).collect();
+    if permanent.len() < limit as usize || !permanent.iter().any(|node| node.is_replica()) {
+        return;
+    }
+    let names: Vec<_> = permanent.iter().map(|node| node.name()).collect();
+    report
+        .finding(Warning, "no-learner-slot", "A failed voter could not be replaced through a learner.")
+        .evidence(format!("--max-learners is {limit}, and these members stay learners: {}", names.join(", ")))
+        .note(format!("Set --max-learners to {} on all members.", names.len() + 1))
+        .note("For that, restart the members one at a time, while all voters are healthy.");
+}
+
 /// Reports a learner that caught up long ago, and was never promoted.
 fn learner(cluster: &Cluster, node: &MemberState, report: &mut Report) {
-    let awaits_promotion = node.is_learner() && !is_standby(&node.name());
-    let is_forgotten = |uptime_s: &f64| awaits_promotion && *uptime_s >= cluster.limits.learner_age_s;
+    let is_forgotten = |uptime_s: &f64| awaits_promotion(node) && *uptime_s >= cluster.limits.learner_age_s;
     let Some(uptime_s) = cluster.uptime_s(node).filter(is_forgotten) else { return };
     let promotion = cluster.command(format_args!("member promote {:x}", node.id));
     let finding = report.finding(Warning, "forgotten-learner", "Learners have caught up, but do not vote.");
     finding.evidence(format!("{} has caught up, and has run for {uptime_s:.0} s", node.name()));
     let voters = cluster.voters().count();
-    finding.note("A learner that is meant to stay one, as at a second site, needs a name such as standby1.");
+    finding.note("A learner that is meant to stay one, as at a second site, needs --replica or a name such as standby1.");
     if voters > 0 && voters.is_multiple_of(2) {
         finding.note("Otherwise promote it:").note(promotion);
     } else {
@@ -279,7 +301,7 @@ fn voters(cluster: &Cluster, report: &mut Report) {
         )
         .evidence(format!("{count} voters, of which a quorum needs {quorum}"));
     // A member is being added or replaced, so removing a voter would be a step back.
-    if let Some(learner) = list.iter().find(|member| member.is_learner && !is_standby(&member.name)) {
+    if let Some(learner) = cluster.nodes.iter().find(|node| awaits_promotion(node)) {
         finding
             .note("Promote the learner once it has caught up. With --autopilot, wait for that, or read the leader's log.")
             .note(cluster.command(format_args!("member promote {:x}", learner.id)));

@@ -13,7 +13,7 @@ use super::{
 };
 
 /// Checks that have no bearing on a migration, unless they are critical.
-const IRRELEVANT: [&str; 12] = [
+const IRRELEVANT: [&str; 13] = [
     "archive-ahead",
     "autopilot-blocked",
     "certificate",
@@ -22,6 +22,7 @@ const IRRELEVANT: [&str; 12] = [
     "frequent-elections",
     "mixed-versions",
     "never-compacted",
+    "no-learner-slot",
     "slow-disk",
     "slow-peer",
     "slow-watchers",

@@ -154,7 +154,7 @@ fn quota(cluster: &Cluster, alarms: &[(u64, &str)], is_intact: bool, report: &mu
     full.sort_by_key(|node| node.is_leader());
     for node in &full {
         let Some((url, reason)) = node.url.zip(reason_to_defragment(node)) else { continue };
-        if !node.is_learner() {
+        if !node.is_plain_learner() {
             finding.note(reason).step(cluster.command_at(url, format_args!("defrag {LONG_TIMEOUT}")));
         } else if node.engine().is_none() {
             // Learners refuse the request. Ours need no stop: they defragment themselves if a compaction

@@ -116,7 +116,7 @@ fn member(cluster: &Cluster, node: &MemberState, report: &mut Report) {
         return;
     }
     // A learner that autopilot is about to promote serves only its metrics.
-    if node.status.is_none() && !(node.is_learner() && node.engine().is_some()) {
+    if node.status.is_none() && !(node.is_plain_learner() && node.engine().is_some()) {
         let is_cut_off = node.probes.iter().any(|probe| probe.last.is_cut_off());
         let advice = if is_cut_off {
             "A member without a leader cannot check a recent login. Resolve no-leader first."

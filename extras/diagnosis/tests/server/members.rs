@@ -157,6 +157,30 @@ async fn reports_unstarted_learner_forgotten_learner_and_even_voters() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "full tier"]
+async fn a_replica_is_healthy_but_must_leave_a_learner_slot() {
+    let mut cluster = Cluster::start_with_short_timers(1, &[]).await;
+    let replica = cluster.add_replica().await;
+    // The replica's endpoint alone is enough.
+    let doctor = Doctor::at(&cluster.member(replica).url()).with(&["--learner-age=1ms"]);
+    let report = doctor.finds(&["no-learner-slot"]).await;
+    report.assert_shows(
+        "no-learner-slot",
+        "warning",
+        "--max-learners is 1, and these members stay learners: m1",
+    );
+    for index in cluster.indices() {
+        cluster.member(index).terminate().await;
+        cluster.member(index).flags.push("--max-learners=2".to_owned());
+        cluster.restart(index).await;
+    }
+    doctor.finds(&[]).await;
+    ask::add_root(&cluster.member(0).url(), "secret").await;
+    super::shell(&format!("etcdctl --endpoints={} auth enable", cluster.member(0).url())).await;
+    doctor.with(&["--user=root:secret"]).finds(&[]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
 async fn endpoints_of_two_clusters() {
     let mut cluster = Cluster::planned(2).await;
     for index in [0, 1] {

@@ -37,6 +37,8 @@ flags! {
     MEMORY_BUDGET_BYTES: Uint = "memory-budget-bytes", "0";
     /// Maximum number of learners in the cluster.
     MAX_LEARNERS: Int = "max-learners", "1";
+    /// Let this learner serve clients as a follower does, and keep it from being promoted. Not a flag of etcd.
+    REPLICA: Bool = "replica", "false";
     /// Raise the cluster version as soon as all members support it, as etcd does; otherwise an operator
     /// raises it. Not a flag of etcd.
     RAISE_CLUSTER_VERSION: Bool = "raise-cluster-version", "false";

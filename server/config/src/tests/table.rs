@@ -122,6 +122,7 @@ fn flags_beyond_etcd_match_the_expected_list() {
             "auto-disarm-nospace",
             "stop-export-timeout",
             "memory-budget-bytes",
+            "replica",
             "raise-cluster-version"
         ]
     );

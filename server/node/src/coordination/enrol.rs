@@ -1,4 +1,4 @@
-//! Where the log has no quorum, a member adds itself to the member list.
+//! Where the log has no quorum, a member adds itself to the member list. A replica adds itself as a learner.
 
 use super::membership::validate_urls;
 use crate::{
@@ -18,16 +18,20 @@ pub(crate) async fn enrol(
     shutdown: &Shutdown,
     config: &Config,
 ) -> Result<(), FatalError> {
-    let name = &config.member.name;
     let peer_urls = config.cluster.sorted_peer_urls();
     let stopped = shutdown.token();
     while !shutdown.is_removed() {
-        let Some(tried) = stopped.run_until_cancelled(once(log, cluster, name, &peer_urls)).await else {
+        let Some(tried) = stopped.run_until_cancelled(once(log, cluster, config, &peer_urls)).await else {
             return Err(shutdown.failure().map_or(FatalError::Stopped, FatalError::Failed));
         };
         match tried {
             Ok(()) => break,
-            Err(source @ (Error::PeerUrlExists | Error::MemberBadUrls | Error::MemberUrlsTooLong(_))) => {
+            Err(
+                source @ (Error::PeerUrlExists
+                | Error::MemberBadUrls
+                | Error::MemberUrlsTooLong(_)
+                | Error::TooManyLearners),
+            ) => {
                 return Err(MembershipError::NotEnrolled { urls: peer_urls.join(","), source }.into());
             }
             // The log loop has already logged the cause.
@@ -43,7 +47,12 @@ pub(crate) async fn enrol(
     Ok(())
 }
 
-async fn once(log: &LogClient, cluster: &ClusterView, name: &str, peer_urls: &[String]) -> Result<(), Error> {
+async fn once(
+    log: &LogClient,
+    cluster: &ClusterView,
+    config: &Config,
+    peer_urls: &[String],
+) -> Result<(), Error> {
     let peer_urls = validate_urls(peer_urls)?;
     log.read_barrier().await?;
     let id = log.member_id();
@@ -51,7 +60,13 @@ async fn once(log: &LogClient, cluster: &ClusterView, name: &str, peer_urls: &[S
     let change = match listed {
         Some(member) if member.peer_urls == peer_urls => return Ok(()),
         Some(_) => MemberChange::Update { id, peer_urls },
-        None => MemberChange::Add(Member { id, peer_urls, name: name.to_owned(), ..Member::default() }),
+        None => MemberChange::Add(Member {
+            id,
+            peer_urls,
+            name: config.member.name.clone(),
+            is_learner: config.cluster.is_replica,
+            ..Member::default()
+        }),
     };
     log.submit_change(change)?.await.map(drop)
 }

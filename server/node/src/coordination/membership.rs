@@ -229,6 +229,9 @@ fn promotion_outcome(reply: &PeerResponse) -> Option<Result<Vec<Member>, Error>>
         StatusCode::PRECONDITION_FAILED if reply.text().contains("in sync with leader") => {
             Some(Err(Error::LearnerNotReady))
         }
+        StatusCode::PRECONDITION_FAILED if reply.text().contains("--replica") => {
+            Some(Err(Error::ReplicaNotPromotable))
+        }
         StatusCode::PRECONDITION_FAILED => Some(Err(Error::MemberNotLearner)),
         _ => None,
     }

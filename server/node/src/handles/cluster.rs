@@ -66,8 +66,16 @@ impl<'a> Cluster<'a> {
     }
 
     /// Makes a learner a voter. A follower forwards the request, with the caller's token, to the leader.
+    ///
+    /// A replica is refused here and not at the leader, because the leader may run etcd.
     pub async fn promote(self, context: &Context, id: MemberId) -> Result<Vec<Member>, Error> {
         context.require_admin_to_propose(self.authorizer).await?;
+        if self.cluster.member(id).is_some_and(|member| member.is_learner) {
+            self.health.update_declaration(id).await;
+        }
+        if self.health.is_replica(id) {
+            return Err(Error::ReplicaNotPromotable);
+        }
         membership::promote(self.database, self.log, self.cluster, id, context.token()).await
     }
 

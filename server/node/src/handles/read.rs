@@ -193,7 +193,7 @@ pub(super) async fn read<T, F: Future<Output = Result<T, Error>>>(
     let began = Instant::now();
     let result = async {
         if !query.is_serializable() {
-            if reads.cluster.is_learner() {
+            if reads.cluster.is_plain_learner() {
                 return Err(Error::NotSupportedForLearner);
             }
             context.read_barrier(&reads.authorizer).await?;

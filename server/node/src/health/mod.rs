@@ -5,6 +5,7 @@
 //! here waits for the disk or for the log, so it keeps working while those hang. A restart forgets all of it.
 
 mod redirection;
+mod replicas;
 mod report;
 mod term_poll;
 
@@ -17,6 +18,7 @@ use oxetcd_leadership::DiskMonitor;
 use oxetcd_machine::MemberId;
 use parking_lot::Mutex;
 use std::{
+    collections::BTreeSet,
     sync::{
         Arc,
         atomic::{AtomicBool, AtomicU64, Ordering},
@@ -42,9 +44,11 @@ pub(crate) struct Health {
     /// How long that monitor has not seen any progress.
     stalled_ms: AtomicU64,
     redirection: Arc<Redirection>,
-    /// When the voters were last asked whether they have a leader, and whether all had one.
+    /// When the members were last asked whether they have a leader, and whether all had one.
     leader_survey: tokio::sync::Mutex<Option<(tokio::time::Instant, bool)>>,
     term_poll: TermPoll,
+    /// The other learners whose last report said that they are replicas.
+    replicas: Mutex<BTreeSet<MemberId>>,
     log: Arc<LogClient>,
     cluster: Arc<ClusterView>,
 }
@@ -63,6 +67,7 @@ impl Health {
             redirection: Arc::new(Redirection::new(config.raft.election_timeout())),
             leader_survey: Default::default(),
             term_poll: TermPoll::default(),
+            replicas: Mutex::default(),
             log,
             cluster,
         }

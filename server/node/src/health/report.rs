@@ -2,7 +2,7 @@
 //! disk or a raft loop.
 
 use super::Health;
-use crate::peer::{PeerRequest, routes::MEMBER_REPORT};
+use crate::peer::{PeerRequest, PeerRequestError, routes::MEMBER_REPORT};
 use futures::future::join_all;
 use http::StatusCode;
 use oxetcd_machine::{ClusterId, MemberId};
@@ -32,6 +32,8 @@ pub(crate) struct MemberReport {
     pub(crate) may_lead: bool,
     /// Whether it knows that an operator has recently chosen the leader.
     pub(crate) is_leader_pinned: bool,
+    /// `--replica`.
+    pub(super) is_replica: bool,
 }
 
 /// In a report, 0 stands for "no leader".
@@ -58,16 +60,12 @@ impl Health {
             priority: self.priority,
             may_lead: !(self.stopping.is_cancelled() || self.is_demoted() || self.redirection.is_on()),
             is_leader_pinned: self.is_leader_pinned(),
+            is_replica: self.cluster.declares_replica(),
         }
     }
 
-    /// Whether clients can reach a learner: one has published its client URLs.
-    pub(crate) fn has_started_learner(&self) -> bool {
-        self.cluster.members().iter().any(|member| member.is_learner && !member.client_urls.is_empty())
-    }
-
-    /// Whether this member and every other voter say that they have a leader. The result is cached for a
-    /// quarter of an election timeout, so that concurrent callers share one survey.
+    /// Whether this member and every other voter and replica say that they have a leader. The result is cached
+    /// for a quarter of an election timeout, so that concurrent callers share one survey.
     pub(crate) async fn do_all_have_leader(&self) -> bool {
         if self.log.progress().leader.is_none() {
             return false;
@@ -76,7 +74,8 @@ impl Health {
         if let Some((_, result)) = survey.filter(|(at, _)| at.elapsed() < self.redirection.shortest_hold()) {
             return result;
         }
-        let others = self.cluster.voters().into_iter().filter(|id| *id != self.cluster.member_id());
+        let serving = self.cluster.members().into_iter().filter(|member| !self.is_plain_learner(member));
+        let others = serving.map(|member| member.id).filter(|id| *id != self.cluster.member_id());
         let reports = join_all(others.map(|id| self.report_of(id))).await;
         let result =
             reports.iter().all(|report| report.as_ref().is_some_and(|report| report.leader.is_some()));
@@ -87,11 +86,18 @@ impl Health {
     /// Fetches the report of member `id`. Returns `None` if that member does not respond, if it runs etcd or
     /// an earlier release, or if another process answers at its URL.
     pub(crate) async fn report_of(&self, id: MemberId) -> Option<MemberReport> {
+        self.fetch_report(id).await.ok()?
+    }
+
+    /// As [`Health::report_of`], but fails if nothing responds.
+    pub(super) async fn fetch_report(&self, id: MemberId) -> Result<Option<MemberReport>, PeerRequestError> {
         let request =
             PeerRequest::post(MEMBER_REPORT, "application/json", "").within(self.log.leadership().election);
-        let response =
-            self.cluster.ask(id, request).await.ok().filter(|response| response.status == StatusCode::OK)?;
-        let report: MemberReport = serde_json::from_slice(&response.body).ok()?;
-        (report.cluster_id == self.cluster.cluster_id() && report.id == id).then_some(report)
+        let response = self.cluster.ask(id, request).await?;
+        if response.status != StatusCode::OK {
+            return Ok(None);
+        }
+        let report = serde_json::from_slice::<MemberReport>(&response.body).ok();
+        Ok(report.filter(|report| report.cluster_id == self.cluster.cluster_id() && report.id == id))
     }
 }

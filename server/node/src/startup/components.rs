@@ -113,15 +113,18 @@ impl Components {
                 metrics: metrics.clone(),
             };
             let peers = transport(config, (member_id, cluster_id), (parts.peer_host)(link), &dialer);
-            let cluster = Arc::new(ClusterView::new(
-                parts.raft.alone_at,
-                peers,
-                PeerClient::on_this_runtime(dialer),
-                database.clone(),
-                log.clone(),
-                shutdown.clone(),
-                metrics.clone(),
-            ));
+            let cluster = Arc::new(
+                ClusterView::new(
+                    parts.raft.alone_at,
+                    peers,
+                    PeerClient::on_this_runtime(dialer),
+                    database.clone(),
+                    log.clone(),
+                    shutdown.clone(),
+                    metrics.clone(),
+                )
+                .declaring_replica(config.cluster.is_replica),
+            );
             let health = Arc::new(Health::new(config, log.clone(), cluster.clone()));
             LogSink {
                 log: log.clone(),
@@ -221,6 +224,7 @@ fn set_constant_metrics(metrics: &Metrics, config: &Config, member_id: MemberId,
     let server = &metrics.server;
     server.identify(member_id.get(), oxetcd_config::VERSION);
     metrics.queues.identify_engine(engine);
+    server.max_learners.set(config.cluster.max_learners as i64);
     for (gate, on) in config.features.list() {
         server.set_feature(gate.name, gate.stage.name(), on);
     }

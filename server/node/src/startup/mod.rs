@@ -234,6 +234,8 @@ fn spawn_monitors(config: &Config, member: &Components) {
         [database, log, transfer, location],
         watch_database(&database, &log, &transfer, may_transfer, &location)
     );
+    let health = &member.health;
+    monitor!(tasks, "replicas", [health], health.survey_learners());
     let Components { sharing, hub, .. } = member;
     monitor!(tasks, "offenders", [sharing, hub], sharing.name_offenders(hub));
     let integrity = &member.integrity;

@@ -49,7 +49,7 @@ fn connected(log: &LogClient, cluster: &ClusterView, leader: MemberId, began: In
     if leader != log.member_id() {
         return since(leader);
     }
-    let members = cluster.members();
-    let reached = members.iter().filter(|member| member.id == log.member_id() || since(member.id)).count();
-    reached > members.len() / 2 || !log.rules().has_quorum || log.is_sole_leader()
+    let voters = cluster.voters();
+    let reached = voters.iter().filter(|id| **id == log.member_id() || since(**id)).count();
+    reached > voters.len() / 2 || !log.rules().has_quorum || log.is_sole_leader()
 }

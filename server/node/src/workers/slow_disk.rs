@@ -98,9 +98,11 @@ impl LeadershipTransfer {
     ///
     /// It must have applied what was `committed` a round ago, because a disk that hangs keeps its last
     /// estimate. It must also reach all members that this one does, so that none loses its leader.
+    /// Replicas are exempt, because a replica's broken link must not keep all writes on a slow disk.
     pub(super) fn could_take_over(&self, report: &MemberReport, committed: u64) -> bool {
-        let reaches_all =
-            self.cluster.connected().iter().all(|id| *id == report.id || report.connected.contains(id));
+        let mut needed = self.cluster.connected();
+        needed.retain(|id| *id != report.id && !self.health.is_replica(*id));
+        let reaches_all = needed.iter().all(|id| report.connected.contains(id));
         report.may_lead && report.applied >= committed && reaches_all
     }
 

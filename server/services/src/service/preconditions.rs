@@ -1,7 +1,8 @@
 //! Checks on every incoming call, whatever its service.
 //!
-//! A learner rejects most calls: it may be far behind, and clients should use another member. A client may
-//! also ask for an error instead of a response from a member that has no leader (`hasleader: true`).
+//! A learner that is not a replica rejects most calls: it may be far behind, and clients should use another
+//! member. A client may also ask for an error instead of a response from a member that has no leader
+//! (`hasleader: true`).
 
 use crate::status;
 use http::HeaderMap;
@@ -17,7 +18,7 @@ const LEARNER_METHODS: [&str; 3] =
 
 /// Rejects a call of the method at `path` if this member cannot serve it now.
 pub(crate) fn admit(node: &Node, path: &str, headers: &HeaderMap) -> Result<(), Status> {
-    if node.is_learner() && !LEARNER_METHODS.contains(&path) {
+    if node.is_plain_learner() && !LEARNER_METHODS.contains(&path) {
         return Err(status::of(Error::NotSupportedForLearner));
     }
     if node.is_leaderless() && requires_leader(headers) {

@@ -149,6 +149,72 @@ async fn no_stream_moves_while_its_client_could_meet_a_learner() {
     assert_stayed(&plain, "key", [stream]).await;
 }
 
+/// What a member logs when a learner has become a replica, or has ceased to be one.
+const DECLARED: &str = "a learner has declared its role";
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
+async fn a_replica_that_is_cut_off_redirects_calls_and_watches() {
+    let mut cluster = Cluster::start_with_short_timers(1, &[]).await;
+    let replica = cluster.add_replica().await;
+    let caller = Caller::clientv3(cluster.member(replica)).await;
+    let stream = caller.watch("key").await.unwrap();
+    cluster.isolate(replica, Fault::Silent);
+    assert_moves(stream).await;
+    assert_redirected(caller.clone().put("key").await);
+    assert!(cluster.member(replica).get("/health").contains("RAFT NO LEADER"));
+    Caller::plain(cluster.member(0)).await.put("key").await.unwrap();
+
+    cluster.heal();
+    until_redirecting(cluster.member(replica), false).await;
+    ask_until(|| caller.clone().put("key")).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
+async fn streams_move_beside_a_replica_until_it_restarts_as_a_plain_learner() {
+    let mut cluster = Cluster::start_with_short_timers(3, &[]).await;
+    let replica = cluster.add_replica().await;
+    let sick = (cluster.leader().await + 1) % 3;
+    let caller = Caller::clientv3(cluster.member(sick)).await;
+    cluster.member(sick).logs(DECLARED, 1).await;
+    let stream = caller.watch("key").await.unwrap();
+    cluster.isolate(sick, Fault::Silent);
+    assert_moves(stream).await;
+    cluster.heal();
+    until_redirecting(cluster.member(sick), false).await;
+
+    cluster.member(replica).terminate().await;
+    cluster.member(replica).flags.retain(|flag| flag != "--replica");
+    cluster.restart(replica).await;
+    cluster.member(sick).logs(DECLARED, 2).await;
+    let stream = caller.watch("key").await.unwrap();
+    cluster.isolate(sick, Fault::Silent);
+    until_streams_were_considered(cluster.member(sick)).await;
+    cluster.heal();
+    assert_stayed(&Caller::plain(cluster.member(sick)).await, "key", [stream]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
+async fn a_stream_that_requires_a_leader_moves_only_if_the_replicas_have_one() {
+    let (mut cluster, controls) = start_controlled(&[]).await;
+    let [leader, sick, _] = roles(&mut cluster).await;
+    let replica = cluster.add_replica().await;
+    cluster.member(sick).logs(DECLARED, 1).await;
+    let writer = Caller::plain(cluster.member(leader)).await;
+    let strict = Caller::clientv3(cluster.member(sick)).await.with("hasleader", "true");
+    let mut stream = strict.watch("key").await.unwrap();
+    cluster.isolate(replica, Fault::Silent);
+    hang(&controls[sick], &writer).await;
+    until_streams_were_considered(cluster.member(sick)).await;
+    assert!(stream.message().now_or_never().is_none(), "the stream has ended");
+
+    cluster.heal();
+    assert_moves(stream).await;
+    controls[sick].resume(SYNC);
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "full tier"]
 async fn a_stream_with_an_outdated_token_moves_only_if_that_is_no_jwt() {

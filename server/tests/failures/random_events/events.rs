@@ -13,6 +13,8 @@ pub(super) enum Event {
     /// Two of five members are in trouble at once.
     TwoOutages,
     AllKilled,
+    /// A replica joins, serves clients through two outages, and leaves.
+    ReplicaServes,
     Added,
     Promoted,
     Removed,
@@ -57,6 +59,7 @@ impl Event {
             (Event::Outage(Trouble::Deaf), &[Faults], &[Postgres]),
             (Event::TwoOutages, &[Faults], &[Postgres]),
             (Event::AllKilled, &[Faults], &[]),
+            (Event::ReplicaServes, &[Faults], &[Postgres]),
             (Event::Added, &[Membership], &[]),
             (Event::Promoted, &[Membership], &[Postgres, Autopilot]),
             (Event::Removed, &[Membership], &[]),
@@ -104,6 +107,7 @@ impl Life {
             Event::Outage(trouble) => self.outage(&[(index, trouble)]).await,
             Event::TwoOutages => self.two_outages(index).await,
             Event::AllKilled => self.cluster.crash_and_restart_all().await,
+            Event::ReplicaServes => self.serve_through_replica(leader).await,
             Event::Added => self.add_member(false).await,
             Event::Promoted => self.add_member(true).await,
             Event::Removed => self.remove_member(index).await,

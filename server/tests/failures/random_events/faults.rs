@@ -65,6 +65,23 @@ impl Life {
         }
     }
 
+    pub(super) async fn serve_through_replica(&mut self, leader: Index) {
+        let replica = self.cluster.register(&self.shell.server(), true).await;
+        self.configure(replica, true);
+        self.cluster.member(replica).flags.push("--replica".to_owned());
+        self.cluster.restart(replica).await;
+        self.publish_endpoints();
+        self.work(&self.cluster.others(&[replica])).await;
+        for index in [leader, replica] {
+            let trouble = TROUBLES[self.rng.usize(..TROUBLES.len())];
+            eprintln!("          m{index}: {trouble:?}");
+            self.outage(&[(index, trouble)]).await;
+        }
+        self.check_model().await;
+        assert_eq!(self.cluster.member(replica).metric("oxetcd_is_replica", ""), 1.0, "it was promoted");
+        self.remove_member(replica).await;
+    }
+
     fn harm(&mut self, index: Index, trouble: Trouble) {
         let others = self.cluster.others(&[index]).into_iter();
         let network = self.cluster.network.clone();

@@ -6,6 +6,7 @@ use crate::harness::{
     cluster::{Cluster, program, require_ours},
     network::Index,
     tls::Pki,
+    verdict::ask_until,
 };
 
 /// Returns a voter, and a learner that waits an hour to replace a silent one.
@@ -89,4 +90,34 @@ async fn leader_warns_when_permanent_learner_fills_max_learners() {
     cluster.flags_of_new_members(&[]);
     cluster.add_learner(&program()).await;
     cluster.member(0).logs("could not replace a member: --max-learners", 1).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
+async fn a_replica_joins_by_itself_serves_and_is_never_promoted() {
+    if !require_ours() {
+        return;
+    }
+    let flags = [OWN_TOKEN, "--max-learners=2"];
+    let mut cluster = Cluster::on_autopilot(&flags).await;
+    cluster.flags_of_new_members(&[&flags[..], &["--autopilot", "--replica"]].concat());
+    let replica = cluster.launch_newcomer().await;
+    let url = cluster.member(replica).url();
+    ask_until(|| ask::put(&url, "key", "value")).await;
+
+    // Each of two leaders promotes a learner that has joined later, so it has passed over the replica.
+    cluster.flags_of_new_members(&[&flags[..], &["--autopilot"]].concat());
+    for leader in [0, 1] {
+        cluster.move_leader(leader).await;
+        let newcomer = cluster.launch_newcomer().await;
+        let url = cluster.member(newcomer).url();
+        ask_until(|| ask::put(&url, "key", "value")).await;
+    }
+    ask_until(|| ask::get(&url, "key")).await;
+    assert!(ask::status(&url).await.unwrap().is_learner);
+    until(async || {
+        let readiness = cluster.member(replica).get("/readyz");
+        if readiness.starts_with("HTTP/1.1 200") { Ok(()) } else { Err(readiness) }
+    })
+    .await;
 }

@@ -121,7 +121,7 @@ impl Redirector {
     /// Whether every member that the client may pick would accept its watchers. clientv3 gives them up after
     /// a refusal.
     async fn would_be_admitted(&self) -> bool {
-        !self.health.has_started_learner()
+        !self.health.has_started_plain_learner()
             && self.session.permissions.can_recreate_watchers(self.token.as_deref())
             && (!self.requires_leader || self.health.do_all_have_leader().await)
     }
