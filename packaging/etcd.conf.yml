@@ -239,6 +239,9 @@
 # Maximum number of learners in the cluster.
 #max-learners: 1
 
+# Let this learner serve clients as a follower does, and keep it from being promoted. Not a flag of etcd.
+#replica: false
+
 # Raise the cluster version as soon as all members support it, as etcd does; otherwise an operator raises it. Not a flag of etcd.
 #raise-cluster-version: false
 

@@ -1,4 +1,4 @@
-# docs/operations.md, except for "Autopilot", "Two servers and an arbiter" and "Move to the other site".
+# docs/operations.md, except for "Autopilot", "Replicas", "Two servers and an arbiter" and "Move to the other site".
 . "$CHECKOUT/xtask/manual/production.sh"
 . "$CHECKOUT/xtask/manual/membership.sh"
 start_production_cluster

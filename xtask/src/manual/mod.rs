@@ -18,7 +18,7 @@ use std::{
 };
 use tempfile::TempDir;
 
-const PARTS: [&str; 23] = [
+const PARTS: [&str; 24] = [
     "links",
     "paths",
     "tutorial",
@@ -31,6 +31,7 @@ const PARTS: [&str; 23] = [
     "recovery",
     "enabling-tls",
     "operations",
+    "replicas",
     "postgres",
     "archive",
     "upgrading",

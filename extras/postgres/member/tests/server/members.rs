@@ -7,7 +7,7 @@
 
 use crate::harness::{
     ask,
-    cluster::{Cluster, require_ours},
+    cluster::{Cluster, program, require_ours},
     network::Index,
     v2,
     verdict::ask_until,
@@ -43,6 +43,20 @@ async fn members_become(url: &str, names: &[&str]) {
         if found == names { Ok(()) } else { Err(Status::unknown(format!("the members are {found:?}"))) }
     })
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
+async fn a_member_with_replica_enrols_as_a_learner_and_serves() {
+    let Some(database) = any_database() else { return };
+    let (mut cluster, _route) = Cluster::start_on(&database.url(), 1, &[]).await;
+    let replica = cluster.prepare(&program()).await;
+    cluster.member(replica).flags.push("--replica".to_owned());
+    cluster.restart(replica).await;
+    let mut load = cluster.load();
+    load.more(50).await;
+    assert!(ask::status(&cluster.member(replica).url()).await.unwrap().is_learner);
+    cluster.verify(load).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
