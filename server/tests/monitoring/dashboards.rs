@@ -101,7 +101,7 @@ async fn queried_series_exist_and_are_documented() -> Outcome {
         assert!(has(series, labels), "{series} {labels:?}");
     }
     let documented = page("docs/metrics.md");
-    let (_, lists) = documented.split_once("<!-- metrics: begin -->").ok_or("the page lists no metrics")?;
+    let (_, lists) = documented.split_once("## Metrics of extras").ok_or("the page lists no metrics")?;
     let listed: BTreeSet<&str> =
         lists.lines().filter_map(|line| line.strip_prefix("* `")?.split('`').next()).collect();
     for line in text.lines().filter_map(|line| line.strip_prefix("# TYPE ")) {

@@ -5,15 +5,14 @@ use bytes::Bytes;
 use oxetcd_consensus::raftpb::MessageType;
 use oxetcd_peer::{Connect, PeerUrl, PlainConnector};
 use oxetcd_testkit::relay::Relay;
-use std::{io, sync::atomic::Ordering};
 use std::{
+    io,
     sync::{
         Arc,
         atomic::{AtomicUsize, Ordering},
     },
     time::Duration,
 };
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 async fn pair() -> (Member, Member) {

@@ -49,7 +49,7 @@ impl Event {
     pub(super) fn all_of(features: &Features) -> Vec<Event> {
         use Feature::*;
         // Each row has an event, the features that it needs, and those that rule it out.
-        let table: [(Event, &[Feature], &[Feature]); 34] = [
+        let table: [(Event, &[Feature], &[Feature]); _] = [
             (Event::Outage(Trouble::Dead), &[Faults], &[]),
             (Event::Outage(Trouble::Paused), &[Faults], &[]),
             // On PostgreSQL, the links that matter lead to the database; `postgres::chaos` cuts those.
