@@ -32,6 +32,9 @@ pub(super) struct Options {
     #[arg(id = "pods", long, value_name = "GB")]
     #[arg(conflicts_with_all = ["scenario", "scale", "page"])]
     pub(super) gigabytes: Option<f64>,
+    /// What the pods consist of.
+    #[arg(long, default_value = "text", requires = "pods")]
+    values: data::Values,
     /// Updates of pods per second; 0 is unpaced.
     #[arg(long, default_value_t = 500, requires = "pods")]
     rate: u32,
@@ -114,7 +117,7 @@ fn measure(
         .build()?;
     runtime.block_on(async {
         let pods = (gigabytes * 1e9) as usize / data::MEAN_BYTES;
-        let mut run = Run::new(target, pods, own.rate, own.watch_at).await?;
+        let mut run = Run::new(target, pods, own.values, own.rate, own.watch_at).await?;
         let mut done = Vec::new();
         for &phase in [Phase::Fill].iter().chain(&own.phases).chain(&[Phase::Verify]) {
             // A repeated phase gets a row of its own; the table would otherwise take it for another round.

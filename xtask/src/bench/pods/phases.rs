@@ -1,7 +1,7 @@
 //! The phases of one server's run, and their figures.
 
 use super::{
-    data::{self, PREFIX},
+    data::{self, PREFIX, Values},
     traffic::{POLL, Traffic},
 };
 use crate::{
@@ -75,9 +75,15 @@ pub(super) struct Run {
 }
 
 impl Run {
-    pub(super) async fn new(target: Target, pods: usize, per_s: u32, watch_at: WatchAt) -> Result<Run> {
+    pub(super) async fn new(
+        target: Target,
+        pods: usize,
+        values: Values,
+        per_s: u32,
+        watch_at: WatchAt,
+    ) -> Result<Run> {
         let voters: Vec<_> = target.members().iter().map(Member::url).collect();
-        let traffic = Traffic::new(Client::connect(Config::new(&voters)).await?, pods);
+        let traffic = Traffic::new(Client::connect(Config::new(&voters)).await?, pods, values);
         Ok(Run { target, voters, traffic, per_s, watch_at })
     }
 
@@ -246,7 +252,7 @@ impl Run {
             }
             for record in &page.kvs {
                 ensure!(listed < pods, "listed more than {pods} pods");
-                data::check_record(listed, record)?;
+                data::check_record(self.traffic.values, listed, record)?;
                 if verifies {
                     self.traffic.check_latest(listed, record).await?;
                 }

@@ -1,6 +1,6 @@
 //! The requests of kube-apiserver: updates guarded by a revision, one watch with `prev_kv`, and a lease.
 
-use super::data::{self, PREFIX};
+use super::data::{self, PREFIX, Values};
 use crate::paced::{Waits, pace_while};
 use anyhow::{Context, Result, anyhow, ensure};
 use oxetcd_api::{
@@ -69,14 +69,15 @@ impl Seen {
 pub(super) struct Traffic {
     /// Calls all voters in turn.
     pub(super) client: Client,
+    pub(super) values: Values,
     pods: Vec<tokio::sync::Mutex<Pod>>,
     seen: Mutex<Seen>,
 }
 
 impl Traffic {
-    pub(super) fn new(client: Client, pods: usize) -> Arc<Traffic> {
+    pub(super) fn new(client: Client, pods: usize, values: Values) -> Arc<Traffic> {
         let pods = (0..pods).map(|_| tokio::sync::Mutex::default()).collect();
-        Arc::new(Traffic { client, pods, seen: Mutex::default() })
+        Arc::new(Traffic { client, values, pods, seen: Mutex::default() })
     }
 
     pub(super) fn pods(&self) -> usize {
@@ -101,7 +102,7 @@ impl Traffic {
         let mut pod = self.pods[number].lock().await;
         loop {
             let request = TxnRequest::when([Compare::mod_revision_eq(key.clone(), pod.revision)])
-                .and_then(PutRequest::new(key.clone(), data::value(number, pod.version + 1)))
+                .and_then(PutRequest::new(key.clone(), data::value(self.values, number, pod.version + 1)))
                 .or_else(RangeRequest::key(key.clone()));
             let response = client.txn(request).await.map_err(|error| {
                 pod.is_unsure = true;
@@ -199,7 +200,7 @@ impl Traffic {
             update.error.map_or(Ok(()), Err).context("the watch has ended")?;
             for event in &update.response.events {
                 revision += 1;
-                data::check_event(revision, event)?;
+                data::check_event(self.values, revision, event)?;
                 let mut seen = self.seen();
                 seen.watched = Some(revision);
                 if let Some(acknowledged) = seen.awaited.remove(&revision) {
