@@ -7,6 +7,8 @@ mod archive;
 mod autopilot;
 mod certificates;
 mod load;
+#[cfg(test)]
+mod manual_tests;
 mod members;
 mod migration;
 #[cfg(test)]
