@@ -225,7 +225,8 @@ impl RunningNode {
         // The threads end one after the other, and the commit loop makes a last commit.
         let threads = self.threads.clone();
         self.panic = spawn_blocking(move || threads.join()).await.err().map(Into::into);
-        for extra in self.extras.iter().cloned() {
+        for extra in self.extras.iter() {
+            let extra = extra.clone();
             let _ = job("extra-stop", blocking(move || extra.stop()), async {}).await;
         }
         let metrics = metrics.clone();
