@@ -12,6 +12,7 @@
 
 mod authors;
 mod file;
+mod refusal;
 mod route;
 mod samples;
 

@@ -1,8 +1,7 @@
 //! `GET /timeline`: the revision at a time, and the times of revisions, for `etcdctl` and the console.
 
-use crate::Timeline;
+use crate::{Timeline, refusal::refusal};
 use http::{Method, Request, StatusCode};
-use oxetcd_node::{Context, Error};
 use oxetcd_transport::server::{Drained, Text, parameters};
 use std::sync::Arc;
 
@@ -20,12 +19,11 @@ pub(super) async fn answer(timeline: Arc<Timeline>, request: Request<Drained>) -
         );
         return Text::error(StatusCode::BAD_REQUEST, text);
     };
-    match timeline.host.require_user(&Context::of(&request)).await {
-        Ok(()) => {
+    match timeline.host.admit(&request).await {
+        Ok(_) => {
             Text::json(serde_json::to_string(&timeline.times(at_ms, &revisions).await).unwrap_or_default())
         }
-        Err(error @ Error::Auth(_)) => Text::error(StatusCode::UNAUTHORIZED, error.to_string()),
-        Err(error) => Text::error(StatusCode::SERVICE_UNAVAILABLE, error.to_string()),
+        Err(error) => refusal(&error),
     }
 }
 

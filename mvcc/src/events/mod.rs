@@ -91,6 +91,12 @@ impl Store {
         Ok(Some((found.batches, rest.first().map_or(end, |next| next.main))))
     }
 
+    /// Whether `revision` has put or deleted `key`, as far as the history still shows. It reads no record.
+    pub fn has_changed(&self, key: &[u8], revision: i64) -> bool {
+        (self.compacted()..=self.revision()).contains(&revision)
+            && self.shared.index.kept(key, revision).is_some_and(|change| change.main == revision)
+    }
+
     /// The changes in `range` from revision `from` on, in order, and the revision before which they are
     /// complete, which is at most `end`.
     fn changes(&self, range: &KeyRange, from: i64, mut end: i64) -> Option<(Vec<Entry>, i64)> {

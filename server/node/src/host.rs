@@ -1,15 +1,17 @@
 //! The member, as its extras see it.
 
 use crate::{
-    Context, Error, Node,
+    CallPurpose, CallUsage, Context, Error, Node,
     coordination::{membership, publish::publish, transfer},
     database::OpenView,
     log::ClusterRules,
     overload::background,
     peer::PeerClient,
 };
+use http::Request;
 use oxetcd_datadir::Export;
 use oxetcd_machine::{Machine, MemberChange, MemberId};
+use oxetcd_transport::server::Account;
 use std::{io, ops::Deref, path::Path, sync::Arc};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -37,9 +39,20 @@ impl Host {
         &self.node
     }
 
-    /// Refuses an anonymous caller while authentication is enabled.
-    pub async fn require_user(&self, context: &Context) -> Result<(), Error> {
-        context.require_user(&self.node.0.authorizer).await.map(drop)
+    /// Admits a request to a route as the API admits a call. It refuses an anonymous caller while authentication is
+    /// enabled, and a user who is suspended or exceeds the limit on requests.
+    pub fn admit<B>(
+        &self,
+        request: &Request<B>,
+    ) -> impl Future<Output = Result<Context, Error>> + use<'_, B> {
+        let connection =
+            request.extensions().get::<Account>().map(|account| account.inner().connection().clone());
+        let context = Context::of(request).with_usage(CallUsage::new(connection));
+        async move {
+            context.require_user(&self.node.0.authorizer).await?;
+            self.node.clients().admit(&context, CallPurpose::Administration).await?;
+            Ok(context)
+        }
     }
 
     /// The applied state, for reading. A snapshot replaces it, so do not keep it.

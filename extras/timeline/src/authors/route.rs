@@ -3,11 +3,11 @@
 //! The caller names each change by its revision and a key. It gets the author only if it may read that key now,
 //! and the revision has changed that key. In every other case it gets the same `null`, so a guess reveals nothing.
 
-use super::{Authors, ONE_REVISION, table::LEASE_ENDED};
+use super::{Authors, table::LEASE_ENDED};
+use crate::refusal::refusal;
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use http::{Method, Request, StatusCode};
-use oxetcd_api::KeyRange;
 use oxetcd_auth::AuthError;
 use oxetcd_machine::{Machine, Permissions};
 use oxetcd_node::{Context, Error, offload};
@@ -42,10 +42,10 @@ pub(super) async fn answer(authors: Arc<Authors>, request: Request<Drained>) -> 
     if request.method() != Method::POST {
         return Text::method_not_allowed("POST");
     }
-    let context = Context::of(&request);
-    if let Err(error) = authors.host.require_user(&context).await {
-        return refusal(&error);
-    }
+    let context = match authors.host.admit(&request).await {
+        Ok(context) => context,
+        Err(error) => return refusal(&error),
+    };
     let account = request.extensions().get::<Account>().cloned();
     let received =
         read_body(Body::new(request.into_body()), MAX_BODY_BYTES, BODY_COPIES, account.as_ref()).await;
@@ -62,12 +62,6 @@ pub(super) async fn answer(authors: Arc<Authors>, request: Request<Drained>) -> 
         Ok(found) => Text::json(serde_json::json!({ "authors": found }).to_string()),
         Err(error) => refusal(&error),
     }
-}
-
-fn refusal(error: &Error) -> Text {
-    let is_caller_unknown = matches!(error, Error::Auth(_));
-    let status = if is_caller_unknown { StatusCode::UNAUTHORIZED } else { StatusCode::SERVICE_UNAVAILABLE };
-    Text::error(status, error.to_string())
 }
 
 fn parse(body: &[u8]) -> Option<Vec<(i64, Bytes)>> {
@@ -95,7 +89,7 @@ async fn look_up(
         let machine = authors.host.machine();
         let permissions = Permissions::new(machine.auth(), caller);
         let author = |(revision, key): (i64, Bytes)| match permissions.read(&key, &[]) {
-            Ok(()) => Ok(author_of(&authors, &machine, revision, key)),
+            Ok(()) => Ok(author_of(&authors, &machine, revision, &key)),
             Err(AuthError::PermissionDenied) => Ok(None),
             Err(error) => Err(Error::from(error)),
         };
@@ -105,11 +99,9 @@ async fn look_up(
 }
 
 /// The author of `revision`, if the store still shows that it has changed `key`.
-fn author_of(authors: &Authors, machine: &Machine, revision: i64, key: Bytes) -> Option<Author> {
+fn author_of(authors: &Authors, machine: &Machine, revision: i64, key: &[u8]) -> Option<Author> {
     let name = authors.table.lock().get(revision)?;
-    let (batches, _) =
-        machine.store().indexed_events(&KeyRange::Single(key), revision, ONE_REVISION).ok()??;
-    if batches.first()?.revision != revision {
+    if !machine.store().has_changed(key, revision) {
         return None;
     }
     Some(if name == LEASE_ENDED { Author::LeaseEnded } else { Author::User(STANDARD.encode(name)) })

@@ -108,6 +108,11 @@ async fn a_tenant_learns_only_the_authors_of_keys_that_it_may_read() -> Outcome 
     assert_eq!(root.authors(&changes), [UNKNOWN, UNKNOWN, UNKNOWN, "root", "root", "anna"]);
     root.client.user_revoke_role("anna", "anna").await?;
     assert_eq!(anna.authors(&changes), [UNKNOWN; 6]);
+
+    root.client.put("/oxetcd/limits/requests/bob", "0", None).await?;
+    let times = || http_with(server.endpoint(), "GET", "/timeline?revisions=6", &[("token", &bob.token)], "");
+    wait_until("bob is suspended", async || times().status == 429).await;
+    assert_eq!(bob.post(r#"{"changes":[]}"#).0, 429);
     Ok(())
 }
 

@@ -6,7 +6,7 @@ use oxetcd_transport::server::{Drained, Text};
 use std::sync::Arc;
 
 /// Who calls a route, which decides where it is served. The listener's checks of hosts, origins and certificates
-/// come first. The route authorizes its caller itself, with [`Context::of`](crate::Context::of).
+/// come first. The route authorizes its caller itself, with [`Host::admit`](crate::Host::admit).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Audience {
     /// It is served on all client listeners, also on those for gRPC, which are all that etcdctl knows.
