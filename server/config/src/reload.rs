@@ -3,9 +3,12 @@
 //! The result has the file's values for the flags that [reload](crate::Flag::reloads), and the member's
 //! current values for all others. So a setting that needs a restart is reported by every reload until then.
 
-use crate::{Config, ConfigError, ExtraSettings, Settings};
+use crate::{Config, ConfigError, ExtraSettings, Settings, UNKNOWN_KEY};
 use oxetcd_logging::Notice;
 use std::{fmt, io};
+
+/// A file that no longer has one of these keys is probably being written, or is not this member's.
+const IDENTIFYING_KEYS: [&str; 2] = ["name", "data-dir"];
 
 /// The settings from a file. They may hold secrets, so `Debug` omits them.
 #[derive(Clone)]
@@ -37,7 +40,8 @@ impl Config {
     /// be those that it was loaded from.
     ///
     /// # Errors
-    /// When [`Config::parse`] refuses the file, even for a setting that does not reload.
+    /// When [`Config::parse`] refuses the file, even for a setting that does not reload. Also when it has an unknown
+    /// key, or seems to be incomplete: either would reset a setting, such as the quota, to its default.
     #[doc(hidden)]
     pub fn reload<X: ExtraSettings>(
         &self,
@@ -49,11 +53,24 @@ impl Config {
         let (Some(FileSettings(mut settings)), Some(FileSettings(wanted))) =
             (self.from_file.clone(), parsed.from_file)
         else {
-            let source = io::Error::other("it is not a regular file");
-            return Err(ConfigError::ReadFile { path: "--config-file".into(), source });
+            return Err(refusal("it is not a regular file"));
         };
+        if notices.iter().any(|notice| notice.message == UNKNOWN_KEY) {
+            return Err(refusal("it has an unknown key, which `etcd check-config` names"));
+        }
+        if X::table().keyed().all(|(flag, _)| wanted.given(flag).is_none())
+            && X::table().keyed().any(|(flag, _)| settings.given(flag).is_some())
+        {
+            return Err(refusal("it is empty"));
+        }
         let mut changes = Changes::default();
         for (flag, key) in X::table().keyed() {
+            if IDENTIFYING_KEYS.contains(&key)
+                && settings.given(flag).is_some()
+                && wanted.given(flag).is_none()
+            {
+                return Err(refusal(&format!("it no longer has the key {key}, so it may be incomplete")));
+            }
             if settings.value(flag) != wanted.value(flag) {
                 let keys = if flag.reloads { &mut changes.reloaded } else { &mut changes.need_restart };
                 keys.push(key);
@@ -71,4 +88,8 @@ impl Config {
         config.from_file = Some(FileSettings(settings));
         Ok((config, extras, changes))
     }
+}
+
+fn refusal(reason: &str) -> ConfigError {
+    ConfigError::ReadFile { path: "--config-file".into(), source: io::Error::other(reason) }
 }

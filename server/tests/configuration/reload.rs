@@ -214,11 +214,24 @@ async fn a_file_with_an_error_changes_nothing() -> Outcome {
     for mistake in [&no_directory, "--auto-compaction-retention=soon", "--heartbeat-interval=0"] {
         outcomes.push(member.reload(&[LARGE_QUOTA, "--cors=*", mistake]).await);
     }
-    fs::write(member.config_file(), "cors: [")?;
-    outcomes.push(member.reload_file().await);
+    member.write_config(&[]);
+    let misspelt = fs::read_to_string(member.config_file())? + "\nquota-backend-byte: 50000000\n";
+    for content in [&misspelt, "", "log-level: info", "cors: ["] {
+        fs::write(member.config_file(), content)?;
+        outcomes.push(member.reload_file().await);
+    }
     fs::remove_file(member.config_file())?;
     outcomes.push(member.reload_file().await);
-    let causes = ["--audit-log", "soon", "heartbeat-interval", "etcd.conf.yml", "etcd.conf.yml"];
+    let causes = [
+        "--audit-log",
+        "soon",
+        "heartbeat-interval",
+        "unknown key",
+        "empty",
+        "incomplete",
+        "etcd.conf.yml",
+        "etcd.conf.yml",
+    ];
     for (outcome, cause) in outcomes.iter().zip(causes) {
         assert!(outcome["error"].as_str().is_some_and(|error| error.contains(cause)), "{outcome}");
     }
@@ -304,6 +317,8 @@ async fn the_unit_signals_only_a_member_that_can_reload_a_valid_file() -> Outcom
     let file = member.config_file();
     member.write_config(&["--auto-compaction-retention=soon"]);
     assert!(systemctl_reload(member.process().pid(), &file).is_err_and(|said| said.contains("soon")));
+    fs::write(&file, "")?;
+    assert!(systemctl_reload(member.process().pid(), &file).is_err_and(|said| said.contains("is empty")));
     member.write_config(&[LARGE_QUOTA]);
     systemctl_reload(member.process().pid(), &file)?;
     member.logs("reloaded the configuration file", 1).await;
