@@ -13,6 +13,8 @@ use std::path::PathBuf;
 const BETWEEN_MEMBERS: [&str; 2] = ["/raft", "/leases"];
 /// Routes that accept a POST, but change nothing.
 const WITHOUT_EFFECT: [&str; 3] = ["/console", "/metrics", "/members/report"];
+/// The route whose line names no keys. It gets up to 1,000 of them, and neither reads nor changes their values.
+const WITHOUT_KEYS: &str = "/timeline/authors";
 /// The keys in the table's requests.
 const KEYS: [(&str, &str); 4] = [("L2s=", "/k"), ("L2ts", "/kl"), ("L2tl", "/ke"), ("/v2/keys/k", "/k")];
 
@@ -91,7 +93,11 @@ async fn every_route_is_recorded_with_its_user_and_keys() {
         let needs_user = row.verdicts[Caller::Anonymous as usize] == Verdict::Refused;
         assert!(!needs_user || line["user"] == "root", "{row:?}: {line}");
         for (_, key) in KEYS.iter().filter(|(sent, _)| row.body.contains(sent) || path == *sent) {
-            assert!(line.to_string().contains(&format!("\"{key}\"")), "{row:?}: {line}");
+            assert_eq!(
+                line.to_string().contains(&format!("\"{key}\"")),
+                path != WITHOUT_KEYS,
+                "{row:?}: {line}"
+            );
         }
         assert!(!line.to_string().contains("secret"), "{line}");
     }
