@@ -45,7 +45,7 @@ pub(super) async fn read(
     scans: Scans,
     limit: Duration,
 ) -> Vec<Reading<Hash>> {
-    if nodes.iter().filter(|node| !node.is_learner()).count() < 2 {
+    if nodes.iter().filter(|node| !node.is_plain_learner()).count() < 2 {
         return Vec::new();
     }
     let voters = Voters { nodes, clients, limit };

@@ -20,7 +20,7 @@ pub(super) async fn read(
     limit: Duration,
 ) -> Survey {
     let connect = async |node: &MemberState<'_>| match node.url {
-        _ if node.is_learner() => Err(ReadError::NotAsked("a learner does not serve this call")),
+        _ if node.is_plain_learner() => Err(ReadError::NotAsked("a learner does not serve this call")),
         Some(url) => until(Instant::now() + limit, Client::connect(config(url))).await,
         None => Err(ReadError::NotAsked("it gives no status")),
     };

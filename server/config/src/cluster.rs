@@ -186,7 +186,6 @@ impl ClusterConfig {
     /// # Errors
     /// When the member is missing, its URLs do not match, a URL occurs twice, or the member is a replica.
     pub fn members_for_bootstrap(&self, name: &str) -> Result<Members, ClusterError> {
-        self.check_may_vote()?;
         bootstrap_members(&self.initial, name, &self.advertise_peer)
     }
 
@@ -196,13 +195,7 @@ impl ClusterConfig {
     /// # Errors
     /// As [`members_for_bootstrap`](Self::members_for_bootstrap).
     pub fn try_members_for_bootstrap(&self, name: &str) -> Result<Members, ClusterError> {
-        self.check_may_vote()?;
         validate_initial_members(&self.initial, name, &self.advertise_peer)
-    }
-
-    /// Every initial member is a voter, so a replica cannot be one.
-    fn check_may_vote(&self) -> Result<(), ClusterError> {
-        if self.is_replica { Err(ClusterError::ReplicaOnBootstrap) } else { Ok(()) }
     }
 
     /// [`members`](Self::members), validated for the member `name` joining an existing cluster.

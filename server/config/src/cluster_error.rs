@@ -24,8 +24,8 @@ pub enum ClusterError {
     DiscoveryOnJoin,
     /// A member that bootstraps a cluster has `--replica`.
     #[error(
-        "--replica cannot bootstrap a cluster, because initial members vote: add this member with `etcdctl member add \
-         --learner`, and start it with --initial-cluster-state=existing"
+        "--replica cannot bootstrap a cluster, because initial members vote: start it with --initial-cluster-state=existing. \
+         Without autopilot, first run `etcdctl member add --learner`"
     )]
     ReplicaOnBootstrap,
     /// The list has peer URLs for this member that it does not advertise.

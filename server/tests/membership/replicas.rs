@@ -252,6 +252,13 @@ async fn a_replica_bootstraps_no_cluster_and_a_voter_ignores_the_setting() -> Ou
     member.launch();
     assert!(!member.end().await.success());
     assert!(member.log().contains("--replica cannot bootstrap a cluster"));
+    // The other initial members would wait for it.
+    if cfg!(feature = "autopilot") {
+        member.flags.push("--autopilot".to_owned());
+        member.launch();
+        assert!(!member.end().await.success());
+        member.flags.pop();
+    }
 
     member.flags.pop();
     cluster.restart(0).await;

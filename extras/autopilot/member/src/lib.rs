@@ -71,8 +71,7 @@ fn listed_initial_members(autopilot: &AutopilotConfig, config: &Config) -> Resul
 /// The initial members' names; none if this member must not bootstrap a cluster.
 fn initial_members(autopilot: &AutopilotConfig, config: &Config) -> Result<Vec<String>, ClusterError> {
     let named = listed_initial_members(autopilot, config)?;
-    let may_bootstrap = config.cluster.state == ClusterState::New && !config.cluster.is_replica;
-    Ok(if may_bootstrap { named } else { Vec::new() })
+    Ok(if config.cluster.state == ClusterState::New { named } else { Vec::new() })
 }
 
 /// Logs and counts a completed action on member `id`.

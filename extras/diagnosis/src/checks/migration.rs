@@ -135,13 +135,14 @@ fn member_lists(cluster: &Cluster, report: &mut Report) {
 fn hashes(cluster: &Cluster, survey: &Survey, report: &mut Report) {
     let span = survey.hashes.iter().flatten().next().map(|first| first.span);
     let mut compared = Vec::new();
-    for learner in cluster.nodes.iter().filter(|node| node.is_learner()) {
+    for learner in cluster.nodes.iter().filter(|node| node.is_plain_learner()) {
         report
             .finding(Severity::Ok, "hashes", "Learners do not serve hashes, so their data were not compared.")
             .evidence(learner.name())
             .note("oxetcd compares a learner with the voters when it starts.");
     }
-    for (node, hash) in cluster.nodes.iter().zip(&survey.hashes).filter(|(node, _)| !node.is_learner()) {
+    for (node, hash) in cluster.nodes.iter().zip(&survey.hashes).filter(|(node, _)| !node.is_plain_learner())
+    {
         let problem = match hash {
             Ok(hash) if Some(hash.span) == span => {
                 compared.push((node, hash));

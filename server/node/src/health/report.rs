@@ -64,8 +64,8 @@ impl Health {
         }
     }
 
-    /// Whether this member and every other voter and replica say that they have a leader. The result is cached
-    /// for a quarter of an election timeout, so that concurrent callers share one survey.
+    /// Whether this member and every other voter say that they have a leader, and no replica says otherwise. A replica
+    /// that is down or far away must not keep all streams at a degraded member. The result is cached for a quarter of an election timeout, so that concurrent callers share one survey.
     pub(crate) async fn do_all_have_leader(&self) -> bool {
         if self.log.progress().leader.is_none() {
             return false;
@@ -76,9 +76,11 @@ impl Health {
         }
         let serving = self.cluster.members().into_iter().filter(|member| !self.is_plain_learner(member));
         let others = serving.map(|member| member.id).filter(|id| *id != self.cluster.member_id());
-        let reports = join_all(others.map(|id| self.report_of(id))).await;
-        let result =
-            reports.iter().all(|report| report.as_ref().is_some_and(|report| report.leader.is_some()));
+        let has_leader = async |id| match self.report_of(id).await {
+            Some(report) => report.leader.is_some(),
+            None => self.is_replica(id),
+        };
+        let result = !join_all(others.map(has_leader)).await.contains(&false);
         *survey = Some((Instant::now(), result));
         result
     }

@@ -8,7 +8,7 @@ use crate::{
     startup::lease_config,
     tls::Secure,
 };
-use oxetcd_config::{ClusterState, Config};
+use oxetcd_config::{ClusterError, ClusterState, Config};
 use oxetcd_machine::{Machine, Member, MemberId};
 
 /// Loads the certificates and keys, except those that auto TLS would generate.
@@ -40,11 +40,19 @@ pub fn check_auth_tokens(config: &Config) -> Result<(), FatalError> {
     Logins::from_config(config).map(drop)
 }
 
+/// Refuses a replica that would be an initial member, and so a voter. The others would wait for it.
+pub(super) fn check_replica(config: &Config) -> Result<(), ClusterError> {
+    let bootstraps =
+        config.cluster.state == ClusterState::New && config.delegated.log.is_none() && !has_log(config);
+    if config.cluster.is_replica && bootstraps { Err(ClusterError::ReplicaOnBootstrap) } else { Ok(()) }
+}
+
 /// Checks `--initial-cluster`, unless an existing log, a database or discovery makes it irrelevant.
 ///
 /// # Errors
 /// When it is inconsistent with this member's name or peer URLs.
 pub fn check_initial_cluster(config: &Config) -> Result<(), FatalError> {
+    check_replica(config)?;
     if config.delegated.log.is_some() || has_log(config) || config.cluster.discovery.is_set() {
         return Ok(());
     }

@@ -42,6 +42,7 @@ impl PreparedNode {
     /// member.
     pub async fn new(config: Config) -> Result<Self, FatalError> {
         oxetcd_datadir::ensure_complete(&config.member.data_dir)?;
+        super::checks::check_replica(&config)?;
         let finds_cluster = config.delegated.log.is_none() && !config.delegated.membership;
         let config = if finds_cluster { discover::first_members(config).await? } else { config };
         let tls = Secure::load(&config)?;

@@ -197,20 +197,16 @@ async fn streams_move_beside_a_replica_until_it_restarts_as_a_plain_learner() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "full tier"]
-async fn a_stream_that_requires_a_leader_moves_only_if_the_replicas_have_one() {
+async fn a_dead_replica_keeps_no_stream_that_requires_a_leader_from_moving() {
     let (mut cluster, controls) = start_controlled(&[]).await;
     let [leader, sick, _] = roles(&mut cluster).await;
     let replica = cluster.add_replica().await;
     cluster.member(sick).logs(DECLARED, 1).await;
     let writer = Caller::plain(cluster.member(leader)).await;
     let strict = Caller::clientv3(cluster.member(sick)).await.with("hasleader", "true");
-    let mut stream = strict.watch("key").await.unwrap();
-    cluster.isolate(replica, Fault::Silent);
+    let stream = strict.watch("key").await.unwrap();
+    cluster.kill(replica);
     hang(&controls[sick], &writer).await;
-    until_streams_were_considered(cluster.member(sick)).await;
-    assert!(stream.message().now_or_never().is_none(), "the stream has ended");
-
-    cluster.heal();
     assert_moves(stream).await;
     controls[sick].resume(SYNC);
 }
