@@ -16,6 +16,8 @@ use std::{
 
 /// The unit of unpacking. The first piece holds both meta pages of any database.
 const PIECE_BYTES: usize = 1 << 20;
+/// The largest window that `zstd --long` can use, which is 2 GiB.
+const WINDOW_LOG: u32 = 31;
 
 /// Writes a backup.
 pub(crate) enum Packer<W: Write> {
@@ -58,9 +60,27 @@ impl<W: Write> Packer<W> {
     }
 }
 
+/// Replaces a plain backup by a compressed one, if its name asks for that.
+#[cfg(feature = "archive")]
+pub(crate) fn pack_in_place(path: &Path) -> io::Result<()> {
+    if matches!(Packer::new(path, io::sink())?, Packer::Plain(_)) {
+        return Ok(());
+    }
+    let packed = oxetcd_fs::Replacement::begin_backup(path)?;
+    let mut packer = Packer::new(path, packed.file())?;
+    let mut plain = BufReader::with_capacity(PIECE_BYTES, File::open(path)?);
+    while let piece @ [_, ..] = plain.fill_buf()? {
+        let length = piece.len();
+        packer.write_all(piece)?;
+        plain.consume(length);
+    }
+    packer.finish()?;
+    Ok(packed.commit()?)
+}
+
 #[derive(Debug, thiserror::Error)]
 enum UnpackError {
-    #[error("{} is damaged or truncated, and cannot be decompressed: {}", .path.display(), os_error(.source))]
+    #[error("cannot decompress {}, which may be damaged or truncated: {}", .path.display(), os_error(.source))]
     Read { path: PathBuf, source: io::Error },
     #[error(
         "cannot unpack {} to a temporary file in {}: {}. Set TMPDIR to a directory with room for the database",
@@ -113,7 +133,9 @@ fn unpack(path: &Path, dir: &Path) -> Result<Option<File>, UnpackError> {
     let mut decoder: Box<dyn Read> = match input.fill_buf().map_err(unreadable)? {
         // The second form is a skippable frame, with which `pzstd` begins.
         [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..] => {
-            Box::new(zstd::Decoder::with_buffer(input).map_err(unreadable)?)
+            let mut decoder = zstd::Decoder::with_buffer(input).map_err(unreadable)?;
+            decoder.window_log_max(WINDOW_LOG).map_err(unreadable)?;
+            Box::new(decoder)
         }
         [0x1f, 0x8b, ..] => Box::new(MultiGzDecoder::new(input)),
         _ => return Ok(None),

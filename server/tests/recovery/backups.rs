@@ -100,9 +100,9 @@ fn compressed_backups_are_read_like_plain_ones() {
         let compressed = |bytes: &[u8]| zstd::encode_all(bytes, 1).unwrap();
         let tar = [&[0; 257][..], b"ustar", &[0; 250], &plain].concat();
         for (bytes, cause) in [
-            (packed[..packed.len() / 2].to_vec(), "bad is damaged or truncated"),
-            (packed[..packed.len() - 1].to_vec(), "bad is damaged or truncated"),
-            (flipped(&packed, packed.len() - 2), "bad is damaged or truncated"),
+            (packed[..packed.len() / 2].to_vec(), "bad, which may be damaged or truncated"),
+            (packed[..packed.len() - 1].to_vec(), "bad, which may be damaged or truncated"),
+            (flipped(&packed, packed.len() - 2), "bad, which may be damaged or truncated"),
             (compressed(&plain[..plain.len() / 2]), "bad"),
             (compressed(&tar), "tar archive"),
         ] {

@@ -89,6 +89,9 @@ async fn restore(invocation: &mut Invocation) -> Result<(), Failure> {
         Ok((archive.restore(target, &path, progress)?, archive.histories().len()))
     };
     let (restored, histories) = with_archive(invocation, Some(target), restore).await?;
+    crate::compression::pack_in_place(&output).map_err(|error| {
+        failed(format!("{} is restored, but could not be compressed: {error}", output.display()))
+    })?;
     for damage in &restored.bypassed {
         errln!("Warning: {damage}; restored without it");
     }

@@ -244,4 +244,8 @@ fn an_archive_of_an_earlier_release_restores() {
     let time =
         &archive.run("restore", &["--output=restored.db", "--to-revision=4"]).expect("restored")["time"];
     assert_eq!(archive.value(&["--to-time", time.as_str().expect("a time")]).as_deref(), Ok("4"));
+    archive.run("restore", &["--output=restored.zst", "--to-revision=4"]).expect("restored");
+    let unpacked =
+        zstd::decode_all(&fs::read(archive.path("restored.zst")).expect("a file")[..]).expect("zstd");
+    assert_eq!(unpacked.len() as u64, fs::metadata(archive.path("restored.db")).expect("a file").len());
 }
