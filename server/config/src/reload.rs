@@ -8,7 +8,7 @@ use oxetcd_logging::Notice;
 use std::{fmt, io};
 
 /// A file that no longer has one of these keys is probably being written, or is not this member's.
-const IDENTIFYING_KEYS: [&str; 2] = ["name", "data-dir"];
+const IDENTIFYING_KEYS: [&str; 4] = ["name", "data-dir", "listen-client-urls", "listen-peer-urls"];
 
 /// The settings from a file. They may hold secrets, so `Debug` omits them.
 #[derive(Clone)]

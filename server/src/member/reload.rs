@@ -24,7 +24,18 @@ impl Member {
     ) -> Result<(), Box<dyn Error>> {
         let mut notices = Vec::new();
         let (reloaded, changes) = config.reloaded(args, env, &mut notices)?;
-        // This step comes first, because it is the only one that can fail.
+        // A file that is cut off can end inside this number, and the alarm would outlast its repair.
+        let in_use_bytes = self.running.in_use_bytes();
+        if let Some(quota_bytes) = reloaded.storage.quota_bytes
+            && config.storage.quota_bytes.is_none_or(|before| quota_bytes < before)
+            && quota_bytes <= in_use_bytes
+        {
+            return Err(format!(
+                "a quota of {quota_bytes} bytes would stop all puts, because {in_use_bytes} are in use"
+            )
+            .into());
+        }
+        // This step comes first, because it is the only change that can fail.
         self.audit.open(reloaded.observe.audit_log.as_deref())?;
         self.access.store(Arc::new(Access::of(&reloaded)));
         self.running.reload(&reloaded);
@@ -44,7 +55,13 @@ impl Member {
                 "some changed settings need a restart"
             );
         }
-        tracing::info!(changed = json(&changes.reloaded).value(), "reloaded the configuration file");
+        let changed = json(&changes.reloaded);
+        if level.min(config.log.level) <= Level::Info {
+            tracing::info!(changed = changed.value(), "reloaded the configuration file");
+        } else {
+            // The operator has asked for the reload, and must learn what it has changed.
+            tracing::warn!(changed = changed.value(), "reloaded the configuration file");
+        }
         if level > config.log.level {
             set_level(level);
         }

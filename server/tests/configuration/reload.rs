@@ -108,9 +108,14 @@ async fn space_is_managed_by_the_reloaded_settings() -> Outcome {
     })
     .await;
 
-    member.reload(&[SMALL_QUOTA]).await;
-    member.logs("the database exceeds quota-backend-bytes", 1).await;
-    assert!(client.put("key", "value", None).await.is_err_and(|error| error.to_string().contains(NO_SPACE)));
+    let refusal = member.reload(&[SMALL_QUOTA]).await;
+    assert!(
+        refusal["error"].as_str().is_some_and(|error| error.contains("would stop all puts")),
+        "{refusal}"
+    );
+    member.reload(&["--quota-backend-bytes=5000000"]).await;
+    assert_eq!(quota(member).await, 5_000_000);
+    fill(&mut client).await;
     member.reload(&[LARGE_QUOTA, "--auto-disarm-nospace"]).await;
     member.logs("disarmed the NOSPACE alarm", 1).await;
     client.delete("filler/", Some(DeleteOptions::new().with_prefix())).await?;
@@ -237,7 +242,11 @@ async fn a_file_with_an_error_changes_nothing() -> Outcome {
     }
     assert_eq!(quota(member).await, 1_000_000);
     assert_eq!(status_for_origin(member, "http://app.example"), 403);
-    assert_eq!(member.reload(&[LARGE_QUOTA]).await["changed"], json!(["quota-backend-bytes"]));
+    member.reload(&[SMALL_QUOTA, "--log-level=warn"]).await;
+    assert_eq!(
+        member.reload(&[LARGE_QUOTA, "--log-level=warn"]).await["changed"],
+        json!(["quota-backend-bytes"])
+    );
     Ok(())
 }
 

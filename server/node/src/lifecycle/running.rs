@@ -85,13 +85,17 @@ impl RunningNode {
         Host { node: self.node() }
     }
 
+    /// The bytes that count against the quota, as last measured.
+    pub fn in_use_bytes(&self) -> u64 {
+        self.member.database.size().in_use_bytes
+    }
+
     /// Applies the settings of `config` that a running node can change.
     pub fn reload(&self, config: &Config) {
         let Components { database, metrics, .. } = &*self.member;
         metrics.prefixes.set(&config.observe.metrics_prefixes);
         database.set_policy(config);
         quota::warn_if_beyond_disk(database);
-        quota::warn_if_exceeded(database);
     }
 
     /// The member's extras.

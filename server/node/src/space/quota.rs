@@ -81,17 +81,6 @@ pub(crate) fn warn_if_beyond_disk(database: &Database) {
     }
 }
 
-/// Warns if the data already fill the quota, as they may after it was lowered.
-pub(crate) fn warn_if_exceeded(database: &Database) {
-    let in_use_bytes = database.size().in_use_bytes;
-    if is_exceeded(database, in_use_bytes) {
-        tracing::warn!(
-            in_use_bytes,
-            "the database exceeds quota-backend-bytes, so puts will fail with the NOSPACE alarm"
-        );
-    }
-}
-
 fn is_exceeded(database: &Database, in_use_bytes: u64) -> bool {
     database.policy().quota_bytes.is_some_and(|quota_bytes| in_use_bytes >= quota_bytes)
 }
