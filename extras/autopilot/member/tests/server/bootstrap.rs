@@ -100,9 +100,19 @@ async fn restores_start_no_second_cluster() {
     let initial = cluster.initial_cluster();
     let member = cluster.member(0);
     let url = format!("--initial-advertise-peer-urls={}", member.peer_url());
+    // With the default bump, it would wait for a majority of restored members.
     etcdutl(
         &member.program,
-        &["snapshot", "restore", &file, "--name=m0", "--initial-cluster", &initial, &url],
+        &[
+            "snapshot",
+            "restore",
+            &file,
+            "--name=m0",
+            "--initial-cluster",
+            &initial,
+            &url,
+            "--bump-revision=0",
+        ],
         &member.data_dir(),
     );
     cluster.member(0).launch();

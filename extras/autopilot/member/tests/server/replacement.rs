@@ -4,7 +4,7 @@ use super::data::{assert_in_place, assert_set_aside, copies, damage, digests, me
 use crate::{
     harness::{
         ask,
-        autopilot::until,
+        autopilot::{OWN_TOKEN, until},
         cluster::{Cluster, copy_dir, require_ours},
         network::Index,
         timers,
@@ -32,7 +32,7 @@ async fn without_a_quorum_members_wait_and_name_the_command() {
     if !require_ours() {
         return;
     }
-    let mut cluster = Cluster::on_autopilot(&[]).await;
+    let mut cluster = Cluster::on_autopilot(&[OWN_TOKEN]).await;
     cluster.put_everywhere("key", "value").await;
 
     // The quorum returns by itself.
