@@ -220,7 +220,8 @@ async fn a_file_with_an_error_changes_nothing() -> Outcome {
         outcomes.push(member.reload(&[LARGE_QUOTA, "--cors=*", mistake]).await);
     }
     member.write_config(&[]);
-    let misspelt = fs::read_to_string(member.config_file())? + "\nquota-backend-byte: 50000000\n";
+    let misspelt =
+        fs::read_to_string(member.config_file())?.replacen('{', r#"{"quota-backend-byte": 50000000,"#, 1);
     for content in [&misspelt, "", "log-level: info", "cors: ["] {
         fs::write(member.config_file(), content)?;
         outcomes.push(member.reload_file().await);

@@ -100,7 +100,9 @@ async fn a_replica_joins_by_itself_serves_and_is_never_promoted() {
     }
     let flags = [OWN_TOKEN, "--max-learners=2"];
     let mut cluster = Cluster::on_autopilot(&flags).await;
-    cluster.flags_of_new_members(&[&flags[..], &["--autopilot", "--replica"]].concat());
+    cluster.flags_of_new_members(
+        &[&flags[..], &["--autopilot", "--replica", "--initial-cluster-state=existing"]].concat(),
+    );
     let replica = cluster.launch_newcomer().await;
     let url = cluster.member(replica).url();
     ask_until(|| ask::put(&url, "key", "value")).await;
