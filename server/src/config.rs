@@ -1,5 +1,6 @@
 //! A member's settings, for [`Member::launch`](crate::Member::launch).
 
+#[allow(unused_imports, reason = "a build without extras has none of their types")]
 pub use crate::extras::{ExtrasConfig, types::*};
 pub use oxetcd_config::{
     AuthConfig, AutoCompaction, AutoDefragConfig, ClusterConfig, ClusterError, ClusterState,

@@ -111,7 +111,7 @@ impl Life {
     pub(crate) fn run_briefly() -> Result<()> {
         let official = official::current()?;
         let mut test = build::test("server")?;
-        test.args([Life::TEST, "mixed_auth::", "mixed_newer::"]);
+        test.args([Life::TEST, "mixed_auth::", "mixed_newer::", "official_leader"]);
         test.env("OXETCD_FEATURES", "official,v2,faults,membership,restores,forced-starts");
         Tests::All.run(test.env("OXETCD_BESIDE", official.join("etcd")).env("OXETCD_OFFICIAL", official))
     }
