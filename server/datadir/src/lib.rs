@@ -5,6 +5,7 @@
 //!   member/wal/                     the write-ahead log
 //!   member/index-cache              the key index of a large store; safe to delete
 //!   member/timeline                 the times of revisions; safe to delete
+//!   member/authors                  the authors of revisions; safe to delete
 //!   member/snap/db                  the data in etcd's own file, on which the bolt engine works in place
 //!   member/snap/<engine>[.<index>]  the data in another engine's files: see EngineDir
 //!   member/snap/<term>-<index>.snap the membership, as etcd 3.6 and older read it
@@ -16,7 +17,7 @@
 //!
 //! ```
 //! let id = oxetcd_datadir::member_id(&["http://localhost:2380".into()], "etcd-cluster");
-//! assert_eq!(id, 0x8e9e05c52164694d);
+//! assert_eq!(id.get(), 0x8e9e05c52164694d);
 //! ```
 
 mod altered;

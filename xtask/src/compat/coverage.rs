@@ -87,7 +87,7 @@ fn uncovered(scripts: &[Script]) -> Result<Vec<String>> {
     for (program, call) in scripts.iter().flat_map(Script::calls) {
         covered.extend(table.used(program, call));
     }
-    for dir in ["cli/tests", "cli/src", "server/tests", "xtask/src/mixed"] {
+    for dir in ["cli/tests", "cli/src", "server/tests", "extras", "xtask/src/mixed"] {
         for line in covers(&paths::root().join(dir))? {
             covered.extend(claimed(&table, &line)?);
         }

@@ -161,7 +161,7 @@ fn fingerprint(config: &Config) -> String {
         let times = [service.dial_timeout, service.request_timeout, service.keep_alive_time];
         (times, service.keep_alive_timeout, &service.user, &service.password)
     });
-    format!("{:?} {service:?}", Config { notices: Vec::new(), ..config.clone() })
+    format!("{:?} {service:?}", Config { notices: Vec::new(), from_file: None, ..config.clone() })
 }
 
 #[test]
