@@ -29,8 +29,14 @@ const PREFIX_BYTES: usize = 5;
 /// The largest payload of a DATA frame.
 const FRAME_BYTES: usize = 16 << 10;
 /// Headers that frame the body, or that only we send.
-const IGNORED_HEADERS: [&str; 5] =
-    ["content-length", "transfer-encoding", "x-accel-buffering", "x-etcd-reads-v2", "x-oxetcd-failover"];
+const IGNORED_HEADERS: [&str; 6] = [
+    "content-length",
+    "transfer-encoding",
+    "x-accel-buffering",
+    "x-etcd-reads-v2",
+    "x-oxetcd-failover",
+    "x-oxetcd-snapshot-blocks",
+];
 /// Headers whose values depend on the time or the cluster.
 const VARYING_HEADERS: [&str; 2] = ["date", "x-etcd-cluster-id"];
 
