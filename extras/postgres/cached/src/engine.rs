@@ -104,6 +104,12 @@ impl CachedEngine {
         self.shared.control.lock().unconfirmed_since.map_or(Duration::ZERO, |since| since.elapsed())
     }
 
+    /// The unflushed changes, as a share from 0 to 1 of those at which commits begin to wait.
+    pub fn backlog_share(&self) -> f64 {
+        let bytes = self.shared.local.read().backlog_bytes();
+        (bytes as f64 / self.shared.options.backlog_bytes.max(1) as f64).min(1.0)
+    }
+
     /// Asks the background thread to probe whether the log has room for a batch of `bytes` (at least
     /// `PROBE_BYTES_MIN`). The thread repeats the probe until it succeeds.
     pub fn probe_space(&self, bytes: usize) {

@@ -58,7 +58,8 @@ impl Calls {
         }
     }
 
-    pub(super) fn start(&mut self, call: Call) {
+    /// Starts `call`. An append first waits for `pause`.
+    pub(super) fn start(&mut self, call: Call, pause: Duration) {
         if let Call::Append(batch) = &call {
             self.unconfirmed_bytes = self.unconfirmed_bytes.max(batch.data.len());
         }
@@ -73,7 +74,12 @@ impl Calls {
                 Call::Head => store.head().await.map(Response::Head),
                 Call::Read { after, through } => store.read(after, through).await.map(Response::Read),
                 Call::Claim(claim) => store.claim(claim).await.map(Response::Claim),
-                Call::Append(batch) => store.append(batch).await.map(Response::Append),
+                Call::Append(batch) => {
+                    if !pause.is_zero() {
+                        tokio::time::sleep(pause).await;
+                    }
+                    store.append(batch).await.map(Response::Append)
+                }
                 Call::Resign { term } => store.resign(term).await.map(|()| Response::Resign),
             };
             response.map(Outcome::Completed)

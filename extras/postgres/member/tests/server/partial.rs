@@ -14,7 +14,7 @@ use crate::{
 };
 use etcd_client::{Client, DeleteOptions};
 use oxetcd_testkit::Postgres;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::{task::block_in_place, time::timeout};
 
 fn sql(database: &Postgres, endpoint: &str, sql: &str) {
@@ -109,6 +109,38 @@ async fn a_large_append_may_outlast_the_request_timeout() {
     .await;
     ask_until(|| ask::put(&url, "small", "value")).await;
     assert_eq!(value(&url, "large").await, Some(large));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier"]
+async fn writes_slow_down_while_the_flush_is_behind() {
+    // A twentieth of the election timeout.
+    const LONGEST_PAUSE: Duration = Duration::from_millis(250);
+    let Some(database) = own_database() else { return };
+    let endpoint = database.url();
+    // A quarter of the budget may be unflushed.
+    let flags = ["--election-timeout=5000", "--memory-budget-bytes=16777216"];
+    let (mut cluster, _route) = Cluster::start_on(&endpoint, 1, &flags).await;
+    let url = cluster.member(0).url();
+    ask_until(|| ask::put(&url, "key", "value")).await;
+    let fail = "CREATE FUNCTION fail() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE connection_failure; END'; \
+        CREATE TRIGGER fail BEFORE INSERT ON {s}.records EXECUTE FUNCTION fail()";
+    sql(&database, &endpoint, fail);
+    for _ in 0..5 {
+        ask::put(&url, "large", &"v".repeat(1 << 20)).await.unwrap();
+    }
+    let is_paced = async || {
+        let began = Instant::now();
+        ask::put(&url, "key", "value").await.unwrap();
+        began.elapsed() >= LONGEST_PAUSE
+    };
+    ask_until(|| async { is_paced().await.then_some(()).ok_or(unknown("not paced")) }).await;
+    for _ in 0..3 {
+        assert!(is_paced().await);
+    }
+    sql(&database, &endpoint, "DROP TRIGGER fail ON {s}.records");
+    ask_until(|| async { (!is_paced().await).then_some(()).ok_or(unknown("still paced")) }).await;
+    cluster.member(0).terminate().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
