@@ -55,6 +55,12 @@ pub(super) async fn compact(channel: Channel) -> Result<()> {
     Ok(())
 }
 
+/// Waits until the disk has stored all earlier writes, and freed all deleted files. It would otherwise do that
+/// during the next measurement, and delay every program's syncs by hundreds of milliseconds.
+pub(super) fn settle_disk() {
+    rustix::fs::sync();
+}
+
 /// Reads a range, which must return `expected` keys.
 pub(super) async fn read(client: &mut Client, request: RangeRequest, expected: usize) -> Result<()> {
     let found = client.kv.range(request).await?.into_inner().kvs.len();

@@ -74,6 +74,7 @@ async fn measure_latencies(target: &Target, scale: f64, record: Record<'_>) -> R
     let deletions = deleted.map(|number| DeleteRangeRequest { key: key(number), ..Default::default() });
     data::write_all(&channel, deletions, 100, CONNECTIONS).await?;
     sleep(SETTLE.min(length)).await;
+    data::settle_disk();
 
     let channels = try_join_all((0..CONNECTIONS).map(|_| target.connect())).await?;
     let mut puts = Puts { channels, keys, record };

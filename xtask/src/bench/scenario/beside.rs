@@ -118,8 +118,10 @@ pub(super) struct Polite {
 }
 
 impl Polite {
-    /// Grants the client's lease.
+    /// Grants the client's lease, once the disk is idle.
     pub(super) async fn new(channel: Channel, token: Option<AsciiMetadataValue>) -> Result<Self> {
+        // Before the grant, because the lease might not outlast it.
+        data::settle_disk();
         let polite = Polite { channel, token, lease: 0, first_term: 0 };
         let grant = polite.request(LeaseGrantRequest::new(LEASE_TTL_S));
         let granted = LeaseClient::new(polite.channel.clone()).lease_grant(grant).await?.into_inner();

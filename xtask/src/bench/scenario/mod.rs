@@ -116,6 +116,7 @@ impl Scenario {
             }
             Work::ClosedLoop(request, load) => {
                 runtime()?.block_on(request.prepare(target))?;
+                data::settle_disk();
                 let load = Load { requests: (load.requests as f64 * scale).max(1.0) as usize, ..load };
                 drive(target, threads, load, async |client, number| request.send(client, number).await)
             }
