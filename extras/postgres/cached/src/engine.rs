@@ -24,7 +24,12 @@ use oxetcd_storage::{
     retrying,
 };
 use parking_lot::Mutex;
-use std::{collections::BTreeMap, ops::ControlFlow, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    ops::ControlFlow,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 /// How long closing waits for the last flush.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -104,10 +109,13 @@ impl CachedEngine {
         self.shared.control.lock().unconfirmed_since.map_or(Duration::ZERO, |since| since.elapsed())
     }
 
-    /// The unflushed changes, as a share from 0 to 1 of those at which commits begin to wait.
-    pub fn backlog_share(&self) -> f64 {
-        let bytes = self.shared.local.read().backlog_bytes();
-        (bytes as f64 / self.shared.options.backlog_bytes.max(1) as f64).min(1.0)
+    /// How far the flush is behind: 0 while a quarter of [`Options::backlog_bytes`] or less is unflushed, and
+    /// rising to 1 where commits begin to wait. Does not block.
+    pub fn flush_pressure(&self) -> f64 {
+        let options = &self.shared.options;
+        let usual = options.usual_backlog_bytes();
+        let excess = self.shared.backlog_bytes.load(Ordering::Relaxed).saturating_sub(usual);
+        (excess as f64 / (options.backlog_bytes - usual).max(1) as f64).min(1.0)
     }
 
     /// Asks the background thread to probe whether the log has room for a batch of `bytes` (at least
@@ -209,7 +217,7 @@ impl Engine for CachedEngine {
         shared.changed.wait_while(&mut shared.control.lock(), |control| {
             !control.is_closed && shared.local.read().backlog_bytes() > shared.options.backlog_bytes
         });
-        shared.local.write().commit(batch)?;
+        shared.change_backlog(|local| local.commit(batch))?;
         shared.repeat(|local| local.trim());
         shared.update(|control| control.is_woken = true);
         Ok(())

@@ -138,7 +138,7 @@ impl Leader {
         self.rewind_lost_pieces()?;
         let shared = &self.shared;
         let local = shared.local.read();
-        let is_large = local.backlog_bytes() >= PIECE_BYTES.min(shared.options.backlog_bytes / 2);
+        let is_large = local.backlog_bytes() >= PIECE_BYTES.min(shared.options.usual_backlog_bytes());
         if self.flush.is_none() && (is_due || is_large) {
             self.flush = local.to_flush();
         }

@@ -33,7 +33,16 @@ pub(crate) fn load(store: Arc<dyn RecordStore>, options: Options) -> Result<(Sha
     let local = local.inspect_err(|_| drop(store.unregister(options.reader, session)))?;
     let audit = retry(pause, || Audit::new(&*store, local.flushed))?;
     let (holds, control, changed) = Default::default();
-    let shared = Shared { store, options, session, local: local.into(), holds, control, changed };
+    let shared = Shared {
+        store,
+        options,
+        session,
+        local: local.into(),
+        backlog_bytes: 0.into(),
+        holds,
+        control,
+        changed,
+    };
     // A successful heartbeat is a commit, and so proves that the state loaded above is durable.
     let status = retry(pause, || shared.store.heartbeat(shared.reader(1)))?;
     shared.accept(&status)?;

@@ -38,6 +38,11 @@ impl Options {
         }
     }
 
+    /// The backlog up to which the flush does not count as behind.
+    pub(crate) fn usual_backlog_bytes(&self) -> usize {
+        self.backlog_bytes / 4
+    }
+
     pub(crate) fn heartbeat_interval(&self) -> Duration {
         self.interval.min(self.reader_timeout / 8).max(Duration::from_millis(1))
     }

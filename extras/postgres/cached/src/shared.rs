@@ -6,7 +6,10 @@ use oxetcd_storage::is_retrying;
 use parking_lot::{Condvar, Mutex, RwLock, RwLockWriteGuard};
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
     time::{Duration, Instant},
 };
 use tokio::runtime::{Handle, RuntimeFlavor};
@@ -20,6 +23,8 @@ pub(crate) struct Shared {
     pub(crate) options: Options,
     pub(crate) session: u64,
     pub(crate) local: RwLock<Local>,
+    /// A copy of [`Local::backlog_bytes`] for the log loop, which must not wait while a large batch is committed.
+    pub(crate) backlog_bytes: AtomicUsize,
     /// The number of open views, keyed by the last compaction that had finished when each view was opened.
     pub(crate) holds: Mutex<BTreeMap<i64, usize>>,
     pub(crate) control: Mutex<Control>,
@@ -59,6 +64,14 @@ impl Shared {
     pub(crate) fn update(&self, change: impl FnOnce(&mut Control)) {
         change(&mut self.control.lock());
         self.changed.notify_all();
+    }
+
+    /// Makes a change of the local state that may change its backlog.
+    pub(crate) fn change_backlog<T>(&self, change: impl FnOnce(&mut Local) -> T) -> T {
+        let mut local = self.local.write();
+        let outcome = change(&mut local);
+        self.backlog_bytes.store(local.backlog_bytes(), Ordering::Relaxed);
+        outcome
     }
 
     /// Closes the engine and reports `error`, unless it is closed already.
@@ -120,7 +133,7 @@ impl Shared {
     /// Records the database's `progress`, frees the memory of flushed and deleted records, and wakes waiting
     /// commits.
     pub(crate) fn advance(&self, progress: Progress) {
-        self.local.write().advance(progress);
+        self.change_backlog(|local| local.advance(progress));
         self.repeat(|local| local.trim());
         self.update(|_| {});
         loop {

@@ -39,6 +39,7 @@ pub(super) enum Outcome {
 
 #[derive(Default)]
 struct LaneState {
+    /// When the call begins, after its pause, which is not the database's time.
     began: Option<Instant>,
     has_failed: bool,
 }
@@ -58,9 +59,11 @@ impl Calls {
         }
     }
 
-    /// Starts `call`. An append first waits for `pause`.
-    pub(super) fn start(&mut self, call: Call, pause: Duration) {
+    /// Starts `call`. An append first waits for `append_pause`.
+    pub(super) fn start(&mut self, call: Call, append_pause: impl FnOnce() -> Duration) {
+        let mut pause = Duration::ZERO;
         if let Call::Append(batch) = &call {
+            pause = append_pause();
             self.unconfirmed_bytes = self.unconfirmed_bytes.max(batch.data.len());
         }
         let is_large = match &call {
@@ -69,17 +72,12 @@ impl Calls {
             Call::Head | Call::Claim(_) | Call::Resign { .. } => false,
         };
         let store = self.store.clone();
-        self.spawn(call.lane(), if is_large { Duration::MAX } else { self.timeout }, async move {
+        self.spawn(call.lane(), pause, if is_large { Duration::MAX } else { self.timeout }, async move {
             let response = match call {
                 Call::Head => store.head().await.map(Response::Head),
                 Call::Read { after, through } => store.read(after, through).await.map(Response::Read),
                 Call::Claim(claim) => store.claim(claim).await.map(Response::Claim),
-                Call::Append(batch) => {
-                    if !pause.is_zero() {
-                        tokio::time::sleep(pause).await;
-                    }
-                    store.append(batch).await.map(Response::Append)
-                }
+                Call::Append(batch) => store.append(batch).await.map(Response::Append),
                 Call::Resign { term } => store.resign(term).await.map(|()| Response::Resign),
             };
             response.map(Outcome::Completed)
@@ -93,7 +91,7 @@ impl Calls {
             Recovery::Verify(evidence, reason) => {
                 let doubt = "a database server lacks acknowledged commits, or marks the cluster as halted";
                 self.warn(&doubt, "checking whether the server is stale, or data were lost");
-                self.spawn(Lane::Read, self.timeout, async move {
+                self.spawn(Lane::Read, Duration::ZERO, self.timeout, async move {
                     store.halt_if_behind(evidence, reason).await.map(Outcome::Verified)
                 });
             }
@@ -110,14 +108,20 @@ impl Calls {
     fn spawn(
         &mut self,
         lane: Lane,
+        pause: Duration,
         timeout: Duration,
         execute: impl Future<Output = Result<Outcome, StoreError>> + Send + 'static,
     ) {
         let late = move |_| Err(StoreError::new(Severity::Transient, DatastoreError::Timeout(timeout)));
-        self.lanes[lane as usize].began = Some(Instant::now());
-        self.running.push(
-            async move { (lane, tokio::time::timeout(timeout, execute).await.unwrap_or_else(late)) }.boxed(),
-        );
+        self.lanes[lane as usize].began = Some(Instant::now() + pause);
+        let run = async move {
+            // Even a sleep of no length would wait for the timer's next tick.
+            if !pause.is_zero() {
+                tokio::time::sleep(pause).await;
+            }
+            (lane, tokio::time::timeout(timeout, execute).await.unwrap_or_else(late))
+        };
+        self.running.push(run.boxed());
     }
 
     /// Waits for the next call to end. Cancel safe.

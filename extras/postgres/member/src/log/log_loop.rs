@@ -4,7 +4,7 @@
 //! work cannot delay a heartbeat, and an append wakes no other thread.
 
 use super::{
-    Calls, Inbox, Mail, Membership, calls::Outcome, halt, membership, peer_host::wrap, reader_id,
+    Calls, Inbox, Mail, Membership, calls::Outcome, halt, membership, pace::Pace, peer_host::wrap, reader_id,
     registrations::RegistrationReader,
 };
 use crate::DatastoreError;
@@ -23,8 +23,6 @@ use tokio::time::{sleep, sleep_until};
 
 /// The interval between searches for members that are gone.
 const EVICTION_INTERVAL: Duration = Duration::from_secs(1);
-/// Up to this share of its largest backlog, the engine absorbs a burst of writes without slowing it.
-const UNPACED_BACKLOG_SHARE: f64 = 0.25;
 
 /// The log loop; see the module's header.
 pub(crate) struct LogLoop {
@@ -50,6 +48,7 @@ struct Worker {
     led_at: Instant,
     is_available: bool,
     registrations: RegistrationReader,
+    pace: Pace,
     next_eviction: Instant,
     /// The deadline for resigning; set once the member begins to stop.
     stop_by: Option<Instant>,
@@ -61,6 +60,7 @@ impl LogLoop {
         let now = Instant::now();
         let mut worker = Worker {
             delivered: self.member.applied(),
+            pace: Pace::new(self.election_timeout),
             parts: self,
             started: now,
             leader: None,
@@ -149,7 +149,7 @@ impl Worker {
         }
         for output in outputs {
             match output {
-                Output::Call(call) => self.parts.calls.start(call, self.append_pause()),
+                Output::Call(call) => self.parts.calls.start(call, || self.pace.pause(&self.parts.engine)),
                 Output::Send(to, message) => {
                     messages.push(wrap(self.parts.id.get(), to, self.parts.replica.sessions(to), &message))
                 }
@@ -168,14 +168,6 @@ impl Worker {
         self.parts.member.peers.send(messages);
         self.update_availability(now);
         Ok(())
-    }
-
-    /// How long an append waits, so that the writers slow down to the rate at which the engine flushes.
-    /// Otherwise they would fill its backlog, and then all stand still for a whole flush. The pause grows with
-    /// the backlog, and stays far below the time after which the leader is taken for dead.
-    fn append_pause(&self) -> Duration {
-        let excess = (self.parts.engine.backlog_share() - UNPACED_BACKLOG_SHARE).max(0.0);
-        (self.parts.election_timeout / 20).mul_f64(excess / (1.0 - UNPACED_BACKLOG_SHARE))
     }
 
     fn deliver(

@@ -8,6 +8,7 @@ mod forced;
 mod halt;
 mod log_loop;
 mod membership;
+mod pace;
 mod peer_host;
 mod registrations;
 

@@ -138,6 +138,7 @@ async fn writes_slow_down_while_the_flush_is_behind() {
     for _ in 0..3 {
         assert!(is_paced().await);
     }
+    cluster.member(0).logs("the database stores records too slowly", 1).await;
     sql(&database, &endpoint, "DROP TRIGGER fail ON {s}.records");
     ask_until(|| async { (!is_paced().await).then_some(()).ok_or(unknown("still paced")) }).await;
     cluster.member(0).terminate().await;
