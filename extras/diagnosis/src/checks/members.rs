@@ -199,14 +199,22 @@ fn progress(cluster: &Cluster, node: &MemberState, report: &mut Report) {
     } else if !(node.is_plain_learner() && (applied > before || is_receiving_snapshot(node))) {
         let missing = committed - applied;
         let window_s = cluster.evidence.window_s;
-        report
-            .finding(Warning, "member-behind", "Members are behind, and serve stale serializable reads and watches.")
-            .evidence(format!(
-                "{name} lacks {missing} of the entries committed {window_s} s before, and applied {} since",
-                applied.saturating_sub(before)
-            ))
-            .note("Wait for a member that is catching up. Otherwise check its disk, CPU and network.")
-            .note("Restart it only if the others are a quorum without it: it may still store and confirm their writes.");
+        let finding = report.finding(
+            Warning,
+            "member-behind",
+            "Members are behind, and serve stale serializable reads and watches.",
+        );
+        finding.evidence(format!(
+            "{name} lacks {missing} of the entries committed {window_s} s before, and applied {} since",
+            applied.saturating_sub(before)
+        ));
+        finding.note("Wait for a member that is catching up. Otherwise check its disk, CPU and network.");
+        finding.note(if cluster.has_datastore() {
+            "If all members are behind, the database cannot store their records, and a restart does not help. \
+             Check its locks, its load and the leader's log."
+        } else {
+            "Restart it only if the others are a quorum without it: it may still store and confirm their writes."
+        });
     }
 }
 

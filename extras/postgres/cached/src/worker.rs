@@ -17,6 +17,8 @@ use std::{
 const URGENT_INTERVAL: Duration = Duration::from_millis(20);
 /// The least time between two probes for space. Each writes to the WAL of a disk that may be nearly full.
 const PROBE_INTERVAL: Duration = Duration::from_secs(2);
+/// How often a lasting failure is logged again.
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 struct Worker {
     shared: Arc<Shared>,
@@ -27,6 +29,7 @@ struct Worker {
     beat_at: Instant,
     reported_compaction: i64,
     is_failing: bool,
+    warned_at: Instant,
     next_probe: Instant,
 }
 
@@ -41,6 +44,7 @@ pub(crate) fn start(shared: Arc<Shared>) -> Result<(), Error> {
             beat_at: Instant::now(),
             reported_compaction,
             is_failing: false,
+            warned_at: Instant::now(),
             next_probe: Instant::now(),
         };
         if let Err(error) = catch_unwind(AssertUnwindSafe(|| worker.run())).unwrap_or(Err(Error::Panicked)) {
@@ -71,7 +75,8 @@ impl Worker {
                 Ok(Outcome::Busy) => (Duration::ZERO, false),
                 Ok(Outcome::Idle | Outcome::Rejected) => (self.until_heartbeat(), false),
                 Err(Error::Store(error)) if error.severity != Severity::Fatal => {
-                    if !self.is_failing {
+                    if !self.is_failing || self.warned_at.elapsed() >= WARNING_INTERVAL {
+                        self.warned_at = Instant::now();
                         tracing::warn!(%error, "a call to the database failed; retrying");
                     }
                     if let Some(leader) = &mut self.leader {
