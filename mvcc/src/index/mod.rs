@@ -78,8 +78,8 @@ impl Index {
         record: impl FnOnce(i64, i64) -> RecordInfo,
     ) -> Put {
         let mut tree = self.tree.write();
-        let (leaf, found) = tree.search_mut(key);
-        let (before, key_version) = match found {
+        let leaf = tree.leaf_mut(key);
+        let (before, key_version) = match leaf.search(key) {
             Ok(at) => leaf.put(at, main, sub, record),
             Err(at) => {
                 let entry = Entry { main, version: 1, sub, record: record(main, 1) };

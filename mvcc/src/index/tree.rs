@@ -4,7 +4,6 @@
 //! bounds are inline. Leaves split when full and merge when small.
 
 use super::{history::History, key::Key, leaf::Leaf};
-use slab::Slab;
 use std::{collections::BTreeMap, ops::Bound};
 
 /// A leaf that shrinks to this many keys is merged with a neighbour, if one is small enough.
@@ -18,60 +17,26 @@ const BUILD_KEYS: usize = 112;
 #[derive(Debug)]
 pub(crate) struct Tree {
     /// Each leaf holds the keys from its bound up to the next one's. The first bound is the empty key.
-    bounds: BTreeMap<Key, Slot>,
-    leaves: Slab<Box<Leaf>>,
-    /// Where [`Tree::search_mut`] last ended.
-    last_written: Slot,
+    leaves: BTreeMap<Key, Box<Leaf>>,
 }
-
-/// The place of a leaf. After a split or a merge it may be empty, or hold other keys.
-#[derive(Clone, Copy, Debug)]
-struct Slot(usize);
 
 impl Default for Tree {
     fn default() -> Self {
-        Tree::from_sorted(std::iter::empty())
+        Tree { leaves: BTreeMap::from([(Key::new(b""), Box::default())]) }
     }
 }
 
 impl Tree {
     /// The leaf in whose range `key` lies.
     pub(crate) fn leaf(&self, key: &[u8]) -> &Leaf {
-        self.at(self.slot(key))
-    }
-
-    /// The place of [`Tree::leaf`].
-    fn slot(&self, key: &[u8]) -> Slot {
-        let mut bounds = self.bounds.range::<[u8], _>((Bound::Unbounded, Bound::Included(key)));
-        *bounds.next_back().expect("the first bound is below every key").1
-    }
-
-    /// The leaf at `slot`, which must have been found since the tree last changed.
-    fn at(&self, slot: Slot) -> &Leaf {
-        &self.leaves[slot.0]
+        let mut leaves = self.leaves.range::<[u8], _>((Bound::Unbounded, Bound::Included(key)));
+        leaves.next_back().expect("the first bound is below every key").1
     }
 
     /// As [`Tree::leaf`].
     pub(crate) fn leaf_mut(&mut self, key: &[u8]) -> &mut Leaf {
-        let slot = self.slot(key);
-        &mut self.leaves[slot.0]
-    }
-
-    /// The leaf of `key`, with the result of [searching](Leaf::search) it.
-    ///
-    /// The keys of a batch are often neighbours, and finding the leaf is a quarter of the work of a put. So the
-    /// leaf of the previous call is tried first. It is the right one if it has `key`, or keys on both sides of it.
-    pub(crate) fn search_mut(&mut self, key: &[u8]) -> (&mut Leaf, Result<usize, usize>) {
-        let in_last = self.leaves.get(self.last_written.0).and_then(|leaf| match leaf.search(key) {
-            Err(at) if at == 0 || at == leaf.len() => None,
-            found => Some(found),
-        });
-        let found = in_last.unwrap_or_else(|| {
-            self.last_written = self.slot(key);
-            self.at(self.last_written).search(key)
-        });
-        debug_assert_eq!(self.last_written.0, self.slot(key).0, "a key is written to the leaf of its range");
-        (&mut self.leaves[self.last_written.0], found)
+        let mut leaves = self.leaves.range_mut::<[u8], _>((Bound::Unbounded, Bound::Included(key)));
+        leaves.next_back().expect("the first bound is below every key").1
     }
 
     /// As [`Tree::leaf_mut`], with the bound of the next leaf.
@@ -82,15 +47,15 @@ impl Tree {
 
     /// The leaves after that of `key`, with their bounds.
     pub(crate) fn leaves_after(&self, key: &[u8]) -> impl Iterator<Item = (&Key, &Leaf)> {
-        let bounds = self.bounds.range::<[u8], _>((Bound::Excluded(key), Bound::Unbounded));
-        bounds.map(|(bound, slot)| (bound, self.at(*slot)))
+        let leaves = self.leaves.range::<[u8], _>((Bound::Excluded(key), Bound::Unbounded));
+        leaves.map(|(bound, leaf)| (bound, &**leaf))
     }
 
     /// The leaves that may hold keys below `key` (any, for `None`), last one first.
     pub(crate) fn leaves_before(&self, key: Option<&[u8]>) -> impl Iterator<Item = (&Key, &Leaf)> {
         let upper = key.map_or(Bound::Unbounded, Bound::Excluded);
-        let bounds = self.bounds.range::<[u8], _>((Bound::Unbounded, upper));
-        bounds.rev().map(|(bound, slot)| (bound, self.at(*slot)))
+        let leaves = self.leaves.range::<[u8], _>((Bound::Unbounded, upper));
+        leaves.rev().map(|(bound, leaf)| (bound, &**leaf))
     }
 
     pub(crate) fn get(&self, key: &[u8]) -> Option<&History> {
@@ -103,17 +68,12 @@ impl Tree {
         let mut leaf = self.leaf_mut(key);
         if leaf.is_full() {
             let (bound, right) = leaf.split(key);
-            self.add_leaf(&bound, right);
+            debug_assert!(!self.leaves.contains_key(bound.as_slice()), "a split replaces no leaf");
+            self.leaves.insert(Key::new(&bound), Box::new(right));
             leaf = self.leaf_mut(key);
         }
         let at = leaf.count_below(key);
         leaf.insert(at, key, history);
-    }
-
-    fn add_leaf(&mut self, bound: &[u8], leaf: Leaf) {
-        let slot = Slot(self.leaves.insert(Box::new(leaf)));
-        let replaced = self.bounds.insert(Key::new(bound), slot);
-        debug_assert!(replaced.is_none(), "a new leaf replaces no other");
     }
 
     /// Removes a key, if it exists.
@@ -139,16 +99,15 @@ impl Tree {
             None => (own, self.leaves_after(key).next().and_then(joinable)),
         };
         if let (Some(left), Some(right)) = (left, right)
-            && let Some(right) = self.bounds.remove(&right)
+            && let Some(right) = self.leaves.remove(&right)
         {
-            let right = self.leaves.remove(right.0);
             self.leaf_mut(left.as_slice()).append(*right);
         }
     }
 
     /// A tree of keys that come in ascending order.
     pub(crate) fn from_sorted<'k>(keys: impl Iterator<Item = (&'k [u8], History)>) -> Tree {
-        let mut tree = Tree { bounds: BTreeMap::new(), leaves: Slab::new(), last_written: Slot(0) };
+        let mut tree = Tree::default();
         let mut last = Leaf::default();
         let mut bound = Vec::new();
         for (key, history) in keys {
@@ -157,18 +116,18 @@ impl Tree {
                 last.shrink();
                 let full = std::mem::replace(&mut last, next);
                 let bound = std::mem::replace(&mut bound, next_bound);
-                tree.add_leaf(&bound, full);
+                tree.leaves.insert(Key::new(&bound), Box::new(full));
             }
             last.insert(last.len(), key, history);
         }
         last.shrink();
-        tree.add_leaf(&bound, last);
+        tree.leaves.insert(Key::new(&bound), Box::new(last));
         tree
     }
 
     /// Makes all histories [normal](History::is_normal), after the last version is loaded.
     pub(crate) fn normalize(&mut self) {
-        for (_, leaf) in &mut self.leaves {
+        for leaf in self.leaves.values_mut() {
             for at in 0..leaf.len() {
                 if !leaf.history(at).is_normal() {
                     leaf.edit(at, History::normalize);
@@ -179,7 +138,7 @@ impl Tree {
 
     /// Number of live keys.
     pub(crate) fn live(&self) -> i64 {
-        self.leaves.iter().map(|(_, leaf)| i64::from(leaf.live())).sum()
+        self.leaves.values().map(|leaf| i64::from(leaf.live())).sum()
     }
 }
 
@@ -263,27 +222,6 @@ mod tests {
         }
 
     #[test]
-    fn a_write_finds_its_leaf_wherever_the_previous_one_was() {
-        let key = |number: usize| format!("key/{number:04}").into_bytes();
-        let mut tree = Tree::default();
-        for number in (0..1000).map(|at| at * 7 % 1000 * 2) {
-            tree.insert(&key(number), history(1));
-        }
-        // The merges leave some slots empty.
-        for number in 400..1200 {
-            tree.remove(&key(number));
-        }
-        for key in (0..2010).map(key).chain([vec![], vec![0xff]]) {
-            let expected = (std::ptr::from_ref(tree.leaf(&key)), tree.leaf(&key).search(&key));
-            for slot in 0..20 {
-                tree.last_written = Slot(slot);
-                let (leaf, found) = tree.search_mut(&key);
-                assert_eq!((std::ptr::from_ref(leaf), found), expected);
-            }
-        }
-    }
-
-    #[test]
     fn leaves_with_long_keys_split_early() {
         let mut tree = Tree::default();
         let mut model = BTreeMap::new();
@@ -293,7 +231,7 @@ mod tests {
             model.insert(key, number + 1);
         }
         check(&tree, &model);
-        assert!(tree.leaves.iter().all(|(_, leaf)| leaf.len() < 10));
+        assert!(tree.leaves.values().all(|leaf| leaf.len() < 10));
         for (key, _) in model.iter().filter(|(_, main)| *main % 3 != 0) {
             tree.remove(key);
         }

@@ -223,7 +223,6 @@ fn execute(
 ) -> Result<TxnResponse> {
     let succeeded = next(outcomes);
     let operations = branch(request, succeeded);
-    txn.reserve(operations.iter().filter(|it| matches!(it.request, Some(Request::RequestPut(_)))).count());
     let mut responses = Vec::with_capacity(operations.len());
     for operation in operations {
         let response = match &operation.request {

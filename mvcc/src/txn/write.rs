@@ -118,11 +118,6 @@ impl<'a> WriteTxn<'a> {
         self.view().get(key)
     }
 
-    /// Makes room for the events of this many changes.
-    pub(super) fn reserve(&mut self, changes: usize) {
-        self.events.reserve_exact(changes);
-    }
-
     /// Sets `key`. The lease (0: none) must exist.
     ///
     /// # Errors
