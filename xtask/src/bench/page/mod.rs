@@ -16,17 +16,12 @@ use oxetcd_testkit::usage;
 use std::{env, fs, path::Path, process::Command, thread};
 use table::{Figure, Table};
 
-/// Three members are compared with this release too, which is faster than the current one for a single
-/// client.
-const PREVIOUS: &str = "3.6.18";
-
 /// Takes a row's name, a figure and its value.
 pub(super) type Record<'a> = &'a mut dyn FnMut(&str, Figure, f64);
 type Measure = fn(&Source, &Options, Record<'_>) -> Result<()>;
 
 /// Measures the servers, of which ours is the last, and replaces the text between the page's markers.
 pub(super) fn write(path: &Path, sources: &[Source], options: &Options) -> Result<()> {
-    let with_previous = [&[Source::official(PREVIOUS)?], sources].concat();
     let (ours, others) = sources.split_last().context("no server to measure")?;
     let with_postgres = [others, &[ours.on_postgres()]].concat();
     replace(path, "conditions", &conditions(options.rounds)?)?;
@@ -34,7 +29,7 @@ pub(super) fn write(path: &Path, sources: &[Source], options: &Options) -> Resul
         // First, so that a missing installation is reported early.
         ("PostgreSQL", "Load", &with_postgres, postgres),
         ("One member", "Load", sources, one_member),
-        ("Three members", "Load", &with_previous, three_members),
+        ("Three members", "Load", sources, three_members),
         ("Beside a greedy client", "Greedy load", sources, beside_greedy),
         ("Maintenance", "Work", sources, maintenance::measure),
     ];
