@@ -20,6 +20,8 @@ use tonic::{Code, Status};
 const APPLY: &str = "beforeApplyOneEntryNormal";
 /// How long the calls get to answer too early. Correct ones pass with any value.
 const HEAD_START: Duration = Duration::from_secs(1);
+/// A value that nothing else in a database file resembles.
+const VALUE: &str = "acknowledged before the call";
 
 /// Repeats `call` until it gets an answer, which must be that it has seen the write.
 fn sees<'a, F>(kind: &'a str, call: impl Fn() -> F + 'a) -> LocalBoxFuture<'a, ()>
@@ -39,7 +41,7 @@ async fn resume_during(failpoints: &Failpoints, calls: Vec<LocalBoxFuture<'_, ()
 
 async fn read_keys(leader: &str, follower: &str, failpoints: &Failpoints) {
     failpoints.pause(APPLY);
-    ask_until(|| ask::put(leader, "key", "")).await;
+    ask_until(|| ask::put(leader, "key", VALUE)).await;
     assert_eq!(v2::ask(leader, "PUT", "/v2/keys/key?value=v").await.unwrap().status, 201);
 
     let channel = ask::connect(follower).await.unwrap();
@@ -59,6 +61,14 @@ async fn read_keys(leader: &str, follower: &str, failpoints: &Failpoints) {
         sees("a comparison", || txn(exists())),
         sees("a linearizable first branch", || txn(exists().and_then(key()).or_else(serializable()))),
         sees("a linearizable second branch", || txn(exists().and_then(serializable()).or_else(key()))),
+        sees("a backup", || async {
+            let mut chunks = ask::maintenance(follower).await?.snapshot(pb::SnapshotRequest {}).await?;
+            let mut file = Vec::new();
+            while let Some(chunk) = chunks.get_mut().message().await? {
+                file.extend_from_slice(&chunk.blob);
+            }
+            Ok(file.windows(VALUE.len()).any(|bytes| bytes == VALUE.as_bytes()))
+        }),
         sees("a quorum read of v2", || async {
             let answer = v2::ask(follower, "GET", "/v2/keys/key?quorum=true").await?;
             if answer.status < 500 { Ok(answer.status == 200) } else { Err(Status::unavailable(answer.body)) }
@@ -146,6 +156,10 @@ async fn administer_with_a_revoked_token(leader: &str, follower: &str, failpoint
             is_refused(
                 AuthClient::new(channel.clone()).user_change_password(change("stolen")).await.map(drop),
             )
+        }),
+        sees("the permission for a backup", || async {
+            let request = with_token(&token, pb::SnapshotRequest {});
+            is_refused(ask::maintenance(follower).await?.snapshot(request).await.map(drop))
         }),
         sees("a compaction", || async {
             let compaction = with_token(&token, pb::CompactionRequest { revision: 1, physical: false });

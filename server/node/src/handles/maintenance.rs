@@ -127,8 +127,19 @@ impl Maintenance<'_> {
     }
 
     /// Streams the database as a bbolt file, followed by its SHA-256.
+    ///
+    /// A member that has a leader first catches up, so that the backup has every acknowledged write. A member
+    /// that cannot catch up sends what it has, because its data may be the last copy.
     pub async fn snapshot(self, context: &Context) -> Result<SnapshotStream, Error> {
         context.require_admin(self.authorizer).await?;
+        if self.log.progress().leader.is_some() {
+            let barrier = tokio::time::timeout(self.log.limits().request_timeout, self.log.read_barrier());
+            if let Err(error) = barrier.await.unwrap_or(Err(Error::Timeout)) {
+                tracing::warn!(%error, "this member could not catch up, so its backup may lack the latest writes");
+            }
+            // The entries that were applied meanwhile may have revoked the caller's token or role.
+            context.require_admin(self.authorizer).await?;
+        }
         snapshot::stream(self.blocking(|database| Ok(OpenView::guarded(database)?)).await?)
     }
 
