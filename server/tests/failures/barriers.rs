@@ -1,5 +1,5 @@
-//! Every linearizable call waits at a follower whose apply loop is stopped, and then sees what was written
-//! before it.
+//! Every linearizable call waits at a follower whose apply loop or log is stopped, and then sees what was
+//! written before it.
 
 use crate::harness::{
     ask,
@@ -18,10 +18,9 @@ use std::time::Duration;
 use tonic::{Code, Status};
 
 const APPLY: &str = "beforeApplyOneEntryNormal";
+const APPEND: &str = "raftBeforeSave";
 /// How long the calls get to answer too early. Correct ones pass with any value.
 const HEAD_START: Duration = Duration::from_secs(1);
-/// A value that nothing else in a database file resembles.
-const VALUE: &str = "acknowledged before the call";
 
 /// Repeats `call` until it gets an answer, which must be that it has seen the write.
 fn sees<'a, F>(kind: &'a str, call: impl Fn() -> F + 'a) -> LocalBoxFuture<'a, ()>
@@ -31,17 +30,17 @@ where
     async move { assert!(ask_until(call).await, "{kind} is stale") }.boxed_local()
 }
 
-async fn resume_during(failpoints: &Failpoints, calls: Vec<LocalBoxFuture<'_, ()>>) {
-    failpoints.reached(APPLY).await;
+async fn resume_during(failpoints: &Failpoints, point: &str, calls: Vec<LocalBoxFuture<'_, ()>>) {
+    failpoints.reached(point).await;
     let mut calls = join_all(calls);
     assert!(tokio::time::timeout(HEAD_START, &mut calls).await.is_err(), "the follower has not stopped");
-    failpoints.resume(APPLY);
+    failpoints.resume(point);
     calls.await;
 }
 
 async fn read_keys(leader: &str, follower: &str, failpoints: &Failpoints) {
     failpoints.pause(APPLY);
-    ask_until(|| ask::put(leader, "key", VALUE)).await;
+    ask_until(|| ask::put(leader, "key", "")).await;
     assert_eq!(v2::ask(leader, "PUT", "/v2/keys/key?value=v").await.unwrap().status, 201);
 
     let channel = ask::connect(follower).await.unwrap();
@@ -61,20 +60,29 @@ async fn read_keys(leader: &str, follower: &str, failpoints: &Failpoints) {
         sees("a comparison", || txn(exists())),
         sees("a linearizable first branch", || txn(exists().and_then(key()).or_else(serializable()))),
         sees("a linearizable second branch", || txn(exists().and_then(serializable()).or_else(key()))),
-        sees("a backup", || async {
-            let mut chunks = ask::maintenance(follower).await?.snapshot(pb::SnapshotRequest {}).await?;
-            let mut file = Vec::new();
-            while let Some(chunk) = chunks.get_mut().message().await? {
-                file.extend_from_slice(&chunk.blob);
-            }
-            Ok(file.windows(VALUE.len()).any(|bytes| bytes == VALUE.as_bytes()))
-        }),
         sees("a quorum read of v2", || async {
             let answer = v2::ask(follower, "GET", "/v2/keys/key?quorum=true").await?;
             if answer.status < 500 { Ok(answer.status == 200) } else { Err(Status::unavailable(answer.body)) }
         }),
     ];
-    resume_during(failpoints, calls).await;
+    resume_during(failpoints, APPLY, calls).await;
+}
+
+/// This stops the follower's log instead of its apply loop, because any backup waits for the batch of entries
+/// that is being applied.
+async fn save_a_backup(leader: &str, follower: &str, failpoints: &Failpoints) {
+    const VALUE: &str = "acknowledged before the backup";
+    failpoints.pause(APPEND);
+    ask_until(|| ask::put(leader, "saved", VALUE)).await;
+    let backup = sees("a backup", || async {
+        let mut chunks = ask::maintenance(follower).await?.snapshot(pb::SnapshotRequest {}).await?;
+        let mut file = Vec::new();
+        while let Some(chunk) = chunks.get_mut().message().await? {
+            file.extend_from_slice(&chunk.blob);
+        }
+        Ok(file.windows(VALUE.len()).any(|bytes| bytes == VALUE.as_bytes()))
+    });
+    resume_during(failpoints, APPEND, vec![backup]).await;
 }
 
 /// `lagging` may be the leader, whose followers acknowledge writes that it has not applied.
@@ -102,7 +110,7 @@ async fn read_leases(current: &str, lagging: &str, failpoints: &Failpoints, id: 
             Ok(lease.get_ref().keys.len() == 1)
         }),
     ];
-    resume_during(failpoints, calls).await;
+    resume_during(failpoints, APPLY, calls).await;
 }
 
 async fn list_members_and_log_in(leader: &str, follower: &str, failpoints: &Failpoints) {
@@ -113,7 +121,7 @@ async fn list_members_and_log_in(leader: &str, follower: &str, failpoints: &Fail
     let learner = pb::MemberAddRequest { peer_ur_ls, is_learner: true };
     ask::cluster(leader).await.unwrap().member_add(learner).await.unwrap();
     let list = sees("a member list", || async { Ok(ask::members(follower, true).await?.len() == 4) });
-    resume_during(failpoints, vec![list]).await;
+    resume_during(failpoints, APPLY, vec![list]).await;
 
     failpoints.pause(APPLY);
     auth.auth_enable(pb::AuthEnableRequest {}).await.unwrap();
@@ -129,7 +137,7 @@ async fn list_members_and_log_in(leader: &str, follower: &str, failpoints: &Fail
             read => read.map(|_| false),
         }
     });
-    resume_during(failpoints, vec![login, anonymous]).await;
+    resume_during(failpoints, APPLY, vec![login, anonymous]).await;
 }
 
 /// The state machine accepts an administrator's old token, so a lagging follower must not propose its
@@ -166,7 +174,7 @@ async fn administer_with_a_revoked_token(leader: &str, follower: &str, failpoint
             is_refused(KvClient::new(channel.clone()).compact(compaction).await.map(drop))
         }),
     ];
-    resume_during(failpoints, calls).await;
+    resume_during(failpoints, APPLY, calls).await;
     ask_until(|| ask::log_in_as_root(leader, "new")).await;
 }
 
@@ -194,6 +202,7 @@ async fn linearizable_calls_wait_for_the_apply_loop() {
     let follower = cluster.others(&[leader])[0];
     let [leader_url, follower_url] = [leader, follower].map(|index| cluster.member(index).url());
     read_keys(&leader_url, &follower_url, &controls[follower]).await;
+    save_a_backup(&leader_url, &follower_url, &controls[follower]).await;
     read_leases(&leader_url, &follower_url, &controls[follower], 10).await;
     read_leases(&follower_url, &leader_url, &controls[leader], 20).await;
     list_members_and_log_in(&leader_url, &follower_url, &controls[follower]).await;
